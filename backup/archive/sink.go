@@ -77,8 +77,9 @@ type Options struct {
 	// MayShare reports whether tables may share files, which needs cluster version 5. nil = never.
 	MayShare func() bool
 
-	// Writers, if set, says what the folder should note about the other writers of some tables. It omits those that get no notes.
-	Writers func(ctx context.Context, tables []int32) map[int32]writers.Live
+	// Writers, if set, says what the folder should note about the other writers of some tables. It omits those that get no
+	// notes, and waits while an answer is pending.
+	Writers func(context.Context, writers.Query) map[int32]writers.Live
 
 	Every        time.Duration // a segment is closed so long after its first record: 2 s
 	SegmentBytes int           // or when it has so many bytes: 16 MiB

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
@@ -27,17 +28,35 @@ func (n *noted) suffices(folder string, live writers.Live, asked time.Time) bool
 	if n == nil || n.folder != folder {
 		return false
 	}
-	return n.Next(live, asked) == n.Notes && (live.Linked.IsZero() && live.Silent == "" || asked.Sub(n.at) < rereadNotes)
+	return n.Next(live, asked) == n.Notes && (live.KnownSince.IsZero() && live.Silent == "" || asked.Sub(n.at) < rereadNotes)
+}
+
+// mayEndSilence reports whether the folder of some sinks may have a note of a silent peer.
+func (a *Archive) mayEndSilence(sinks map[int32]*sink) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, s := range sinks {
+		if s.noted == nil || s.noted.Silence.Continues() {
+			return true
+		}
+	}
+	return false
 }
 
 // noteWriters stores the notes on other writers that must precede some segments. No time is restorable without the log of
 // partition 0, so only the segments with that log wait.
 func (a *Archive) noteWriters(ctx context.Context, to *store.Store, segments ...*segment) error {
 	sinks := map[int32]*sink{}
+	var newest hlc.Timestamp
 	for _, s := range segments {
 		for _, w := range s.waiting {
 			if w.sink.partition == 0 {
 				sinks[w.sink.t.id] = w.sink
+			}
+		}
+		for _, r := range s.runs {
+			if r.Partition == 0 {
+				newest = max(newest, r.To)
 			}
 		}
 	}
@@ -45,7 +64,14 @@ func (a *Archive) noteWriters(ctx context.Context, to *store.Store, segments ...
 		return nil
 	}
 	asked := time.Now()
-	live := a.opts.Writers(ctx, slices.Collect(maps.Keys(sinks)))
+	q := writers.Query{Tables: slices.Collect(maps.Keys(sinks)), Age: max(0, asked.Sub(newest.Time()))}
+	if a.mayEndSilence(sinks) {
+		q.Age = 0 // the folder may have newer log than these segments
+	}
+	live := a.opts.Writers(ctx, q)
+	if ctx.Err() != nil { // a node that stops has not met a silent peer
+		return ctx.Err()
+	}
 	a.mu.Lock()
 	upToDate := true
 	for id := range live {

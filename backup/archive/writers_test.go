@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"strings"
@@ -47,10 +48,10 @@ func TestNotesOnOtherWritersPrecedeTheLog(t *testing.T) {
 			linked := time.Unix(5, 0)
 			publish := func(silent string, wantListings int32) {
 				t.Helper()
-				n.opts.Writers = func(_ context.Context, ids []int32) map[int32]writers.Live {
+				n.opts.Writers = func(_ context.Context, q writers.Query) map[int32]writers.Live {
 					live := map[int32]writers.Live{}
-					for _, id := range ids {
-						live[id] = writers.Live{Silent: silent, Linked: linked}
+					for _, id := range q.Tables {
+						live[id] = writers.Live{Silent: silent, KnownSince: linked}
 					}
 					return live
 				}
@@ -69,7 +70,7 @@ func TestNotesOnOtherWritersPrecedeTheLog(t *testing.T) {
 			// Another node has led the partitions, and has heard an answer.
 			for id, s := range n.sinks {
 				s.Reset()
-				_, err := m.store.NoteWriters(t.Context(), map[int32]writers.Live{id: {Linked: linked}}, time.Now())
+				_, err := m.store.NoteWriters(t.Context(), map[int32]writers.Live{id: {KnownSince: linked}}, time.Now())
 				must(t, err)
 			}
 			publish("rome", 1)
@@ -82,7 +83,7 @@ func TestLogWaitsForANoteThatFails(t *testing.T) {
 	files := &noting{Store: m.files, beforeLog: func() { wantSilent(t, m.store, 1, true) }}
 	files.refusals.Store(1)
 	n := m.node(1, files, false, oneFolder)
-	n.opts.Writers = func(context.Context, []int32) map[int32]writers.Live {
+	n.opts.Writers = func(context.Context, writers.Query) map[int32]writers.Live {
 		return map[int32]writers.Live{1: {Silent: "rome"}}
 	}
 	n.publish(func(*stream.Record) {})
@@ -91,8 +92,39 @@ func TestLogWaitsForANoteThatFails(t *testing.T) {
 	}
 }
 
+// An archive that catches up needs no new answer of a peer, unless that answer may end a silence.
+func TestQueryHasTheAgeOfTheLog(t *testing.T) {
+	m := newManyTables(t, 1, nil)
+	n := m.node(1, m.files, false, oneFolder)
+	for i, step := range []struct {
+		silent  string
+		wantAge bool
+	}{{"", false}, {"", true}, {"rome", true}, {"", false}} {
+		n.opts.Writers = func(_ context.Context, q writers.Query) map[int32]writers.Live {
+			if q.Age < 0 || q.Age > 0 != step.wantAge {
+				t.Errorf("segment %d has the age %v", i, q.Age)
+			}
+			return map[int32]writers.Live{1: {Silent: step.silent}}
+		}
+		n.publish(func(*stream.Record) {})
+	}
+}
+
+func TestNodeThatStopsNotesNoSilence(t *testing.T) {
+	m := newManyTables(t, 1, nil)
+	ctx, stop := context.WithCancel(t.Context())
+	a := New(Options{Writers: func(context.Context, writers.Query) map[int32]writers.Live {
+		stop()
+		return map[int32]writers.Live{1: {Silent: writers.Unnamed}}
+	}})
+	if err := a.noteWriters(ctx, m.store, &segment{waiting: []waiting{{sink: &sink{t: &table{id: 1}}}}}); !errors.Is(err, context.Canceled) {
+		t.Error(err)
+	}
+	wantSilent(t, m.store, 1, false)
+}
+
 func TestNotesOfALinkedTableAreReadAgain(t *testing.T) {
-	now, linked := time.Now(), writers.Live{Linked: time.Unix(5, 0)}
+	now, linked := time.Now(), writers.Live{KnownSince: time.Unix(5, 0)}
 	n, later := &noted{folder: "a", at: now}, now.Add(rereadNotes)
 	if !n.suffices("a", linked, now) || !n.suffices("a", writers.Live{}, later) {
 		t.Error("notes are read again without a reason")

@@ -69,8 +69,8 @@ type Worker struct {
 	Archives Archives
 	// Compact reports whether the cluster may write manifest format 6, with packs and unknown digests. nil = no.
 	Compact func() bool
-	// Writers, if set, says by table id what the folder should note about other writers.
-	Writers func(tables []int32) (map[int32]writers.Live, error)
+	// Writers, if set, says by table id what the folder should note about other writers. It waits while an answer is pending.
+	Writers func(context.Context, writers.Query) (map[int32]writers.Live, error)
 	Logger  *slog.Logger
 }
 
@@ -251,7 +251,7 @@ func (w *Worker) noteWriters(ctx context.Context, s *store.Store, m *manifest.Ma
 		ids = append(ids, t.ID)
 	}
 	asked := time.Now()
-	live, err := w.Writers(ids)
+	live, err := w.Writers(ctx, writers.Query{Tables: ids})
 	if err != nil {
 		return fmt.Errorf("%w: %w", blob.ErrUnavailable, err) // the job is repeated
 	}

@@ -1,6 +1,7 @@
 package create
 
 import (
+	"context"
 	"testing"
 
 	"github.com/pegasuskv/pegasus/backup/backuptest"
@@ -16,7 +17,9 @@ func TestLinkedTableThatIsPurgedDuringItsBackupStaysInDoubt(t *testing.T) {
 	defer files.Close()
 	s, err := store.Create(t.Context(), files, backuptest.Owner)
 	testenv.Must(t, err)
-	w := &Worker{Writers: func([]int32) (map[int32]writers.Live, error) { return map[int32]writers.Live{1: {}}, nil }}
+	w := &Worker{Writers: func(context.Context, writers.Query) (map[int32]writers.Live, error) {
+		return map[int32]writers.Live{1: {}}, nil
+	}}
 	m := &manifest.Manifest{Tables: []manifest.Table{{ID: 1, Linked: true}, {ID: 2, Linked: true}, {ID: 3}}}
 	testenv.Must(t, w.noteWriters(t.Context(), s, m))
 	if noted, err := s.Writers(t.Context(), 0); err != nil || len(noted) != 1 || !noted[2].Silence.Continues() {

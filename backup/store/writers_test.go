@@ -21,7 +21,7 @@ func TestGoldenOtherWriters(t *testing.T) {
 		_, err := s.NoteWriters(t.Context(), live, time.Now())
 		must(t, err)
 	}
-	for i, live := range []writers.Live{{Silent: "oslo"}, {}, {Silent: "oslo"}, {Linked: time.Unix(1, 0)}} {
+	for i, live := range []writers.Live{{Silent: "oslo"}, {}, {Silent: "oslo"}, {KnownSince: time.Unix(1, 0)}} {
 		_, err := s.NoteWriters(t.Context(), map[int32]writers.Live{3: live}, time.Unix(int64(10+i), 0))
 		must(t, err)
 	}

@@ -19,7 +19,8 @@ import (
 func newLinkService(o *Options, host links.Host) *links.Service {
 	s := &links.Service{
 		Host: host, Log: o.Logger, Now: o.Now, ClusterID: o.ClusterID, ClusterName: o.ClusterName,
-		AskWitness: o.AskWitness, PeerControl: o.PeerControl, PeerResolved: o.PeerResolved, WitnessWake: make(chan struct{}, 1),
+		AskWitness: o.AskWitness, PeerControl: o.PeerControl, PeerResolved: o.PeerResolved,
+		WitnessWake: make(chan struct{}, 1), PollWake: make(chan struct{}, 1),
 	}
 	s.AskPeer = convertAskPeer(o.AskPeer)
 	if o.SettingChecks != nil {

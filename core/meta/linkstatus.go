@@ -108,8 +108,8 @@ func (s *Service) NoteFailedFailover(group, why string) { s.links.NoteFailedFail
 func (s *Service) AutomaticStates() map[string]string { return s.links.AutomaticStates() }
 
 // Writers says by table id what backup folders should note about other writers. It fails on a member that does not lead.
-func (s *Service) Writers(tables []int32) (map[int32]writers.Live, error) {
-	return s.links.Writers(tables)
+func (s *Service) Writers(q writers.Query) (map[int32]writers.Live, error) {
+	return s.links.Writers(q)
 }
 
 // KeepApplying lets the appliers of a link run despite the fence with that number, until stop is

@@ -90,10 +90,13 @@ func TestGoldenOtherWriter(t *testing.T) {
 	}
 }
 
-func (c linkCluster) live(table string) writers.Live {
+func (c linkCluster) live(table string) writers.Live { return c.liveFor(table, c.now) }
+
+// liveFor returns what must be noted for rows up to a time.
+func (c linkCluster) liveFor(table string, newest time.Time) writers.Live {
 	c.t.Helper()
 	id := c.table(table).ID
-	all, err := c.leader().Writers([]int32{id})
+	all, err := c.leader().Writers(writers.Query{Tables: []int32{id}, Age: c.now.Sub(newest)})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -165,22 +168,57 @@ func TestWhenAPeerBecomesSilent(t *testing.T) {
 		answers bool // but without the link, as during its removal
 		after   time.Duration
 	}{
-		"without an answer":     {link: standby, after: 4 * time.Second},
-		"without its end":       {link: standby, answers: true, after: 10 * time.Second},
-		"without a write lease": {link: strings.Replace(strictSource, "10000", "3000", 1), after: 3 * time.Second},
+		"without an answer":  {link: standby, after: 4 * time.Second},
+		"without its end":    {link: standby, answers: true, after: 10 * time.Second},
+		"with a write lease": {link: strictSource, after: 4 * time.Second},
 	} {
 		cluster := newLinkCluster(t)
 		cluster.ok("PUT", "/api/v1/links", set(rome, c.link))
 		cluster.step(time.Minute)
-		cluster.hear(report(7))
+		word := report(7)
+		word.Roles = map[string]int64{"a": 10000}
+		cluster.hear(word)
 		for heard := cluster.now; cluster.now.Sub(heard) < 12*time.Second; cluster.step(700 * time.Millisecond) {
 			if c.answers {
 				cluster.hear(PeerWord{})
 			}
-			if got := cluster.live("u").Silent; (got != "") != (cluster.now.Sub(heard) > c.after) {
-				t.Errorf("%s, after %v: %q is silent", name, cluster.now.Sub(heard), got)
+			passed, got := cluster.now.Sub(heard), cluster.live("u")
+			if (got.Silent != "") != (passed > c.after) || got.Pending != (passed > 0 && passed <= c.after) {
+				t.Errorf("%s, after %v: %+v", name, passed, got)
 			}
 		}
+	}
+}
+
+func TestOnlyALaterAnswerConfirmsARow(t *testing.T) {
+	for _, link := range []string{standby, strictSource} {
+		c := newLinkCluster(t)
+		c.ok("PUT", "/api/v1/links", set(rome, link))
+		c.step(time.Minute)
+		earlier := c.now
+		c.hear(report(7))
+		c.step(time.Second)
+		later, pollWake := c.now, c.leader().links.PollWake
+		if got := c.liveFor("u", earlier); got.Pending || got.Silent != "" || len(pollWake) > 0 {
+			t.Errorf("for a row from before the answer: %+v", got)
+		}
+		if got := c.liveFor("u", later); !got.Pending || len(pollWake) == 0 {
+			t.Errorf("for a row from after the answer: %+v", got)
+		}
+		c.step(time.Second)
+		c.hear(report(7))
+		if got := c.liveFor("u", later); got.Pending || got.Silent != "" {
+			t.Errorf("after the next answer: %+v", got)
+		}
+	}
+}
+
+func TestLinkFromTheFutureConfirmsNothing(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome, standby))
+	c.leader().lead.links.Links["a"].CreatedUnix += 3600
+	if got := c.live("u"); got.Silent != "rome" {
+		t.Errorf("%+v", got)
 	}
 }
 

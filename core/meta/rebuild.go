@@ -212,7 +212,7 @@ func (r *rebuilder) links(t *metaapi.Table) {
 	if r.state.version.Acknowledged >= metaapi.Version5 {
 		t.OtherWriter = links.WriterWithoutLinks(t, r.now)
 	}
-	if len(t.Streams)+len(t.Inbound) > len(links.StreamsWithoutLink(t)) {
+	if links.HasLinkStreams(t) {
 		r.problem("table %q is duplicated, and its link definitions are lost: duplication continues; run pegasus link apply to restore them", t.Name)
 	}
 }

@@ -55,7 +55,7 @@ func (b *backups) jobs(patience time.Duration) *job.BackgroundRunner {
 		Reopen: b.remote.reopen, Expected: b.folders.scheduled, Remembered: b.folders.remembered, Live: b.histories.live,
 		Incarnations: b.histories.incarnations, Schedules: b.folders.schedules, Archives: b.scheduledArchives(),
 		Compact:  func() bool { return b.identity.ClusterVersion() >= metaapi.Version5 },
-		Writers:  func(tables []int32) (map[int32]writers.Live, error) { return b.meta.Writers(tables) },
+		Writers:  awaitWriters(func(_ context.Context, q writers.Query) (map[int32]writers.Live, error) { return b.meta.Writers(q) }),
 		IsMirror: func(url, identity string) bool { return b.folders.mirrorInto(url, identity, "") != "" },
 		Identified: func(ctx context.Context, url, identity string) error {
 			return b.meta.NoteBackupFolderIdentity(ctx, url, identity)

@@ -59,14 +59,13 @@ func (g *grants) renewSnapshot(ctx context.Context) error {
 	if current := g.security.guard.Snapshot(); current != nil {
 		q.Tag = current.Tag
 	}
-	list, own := hedge.List{Memory: &g.leader, Repeat: true}, ""
+	own := ""
 	for _, m := range g.book.Metas() {
-		list.Addrs = append(list.Addrs, m.PeerAddr)
 		if g.meta != nil && m.Node == g.self {
 			own = m.PeerAddr
 		}
 	}
-	snapshot, err := hedge.First(ctx, list, func(ctx context.Context, addr string) (*access.Snapshot, error) {
+	snapshot, err := hedge.First(ctx, metaPeers(g.book, &g.leader), func(ctx context.Context, addr string) (*access.Snapshot, error) {
 		if addr == own {
 			return g.serveSnapshot(ctx, q)
 		}

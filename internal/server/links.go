@@ -45,7 +45,7 @@ func (s *Server) openLinker(metas []string) {
 	s.links = linker.New(linker.Options{
 		Cluster: s.cfg.Cluster.Name, ClusterID: uint8(s.cfg.Cluster.ID), ClusterVersion: s.identity.ClusterVersion,
 		ClusterUUID: s.identity.ClusterUUID,
-		Host:        s.host, Inbound: inbound, Control: s.control, Self: s.self("seeds"), Writers: askWriters(s.book, s.transport),
+		Host:        s.host, Inbound: inbound, Control: s.control, Self: s.self("seeds"), Writers: awaitWriters(askWriters(s.book, s.transport)),
 		Archive: archive.Options{
 			Open: s.remote.lasting(s.remote.create), Reopen: s.remote.lasting(s.remote.reopen),
 			Node: uint32(s.cfg.Node.ID), Key: s.security.backupKey, Every: s.cfg.Backup.ArchiveInterval, Logger: s.log.With("part", "archive"),

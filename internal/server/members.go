@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/metagroup"
 	"github.com/pegasuskv/pegasus/core/node"
+	"github.com/pegasuskv/pegasus/internal/basics/hedge"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 	"github.com/pegasuskv/pegasus/internal/services/config"
 )
@@ -46,6 +47,15 @@ func (s *Server) metas() (list []string) {
 		if !slices.Contains(list, m.ClientAddr) {
 			list = append(list, m.ClientAddr)
 		}
+	}
+	return list
+}
+
+// metaPeers lists the members of the control plane for a call to its leader.
+func metaPeers(book *node.AddressBook, leader *hedge.Memory) hedge.List {
+	list := hedge.List{Memory: leader, Repeat: true}
+	for _, m := range book.Metas() {
+		list.Addrs = append(list.Addrs, m.PeerAddr)
 	}
 	return list
 }

@@ -142,6 +142,24 @@ func TestArchiveCoversNoOutageBeforeItsNote(t *testing.T) {
 	p.want("east", plan, 0, mayLack)
 }
 
+// The writer's last answer from its peer is only seconds old when its log reaches the time of the failover.
+func TestArchiveCoversNoShortPauseBeforeItsNote(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, Manual: true, Direction: "standby"})
+	dir := t.TempDir()
+	p.want("east", "archive start t0 --cut-every 200ms --to file://"+dir, 0)
+	p.want("east", "backup create --tables t0 --wait --to file://"+dir, 0)
+	plan := "restore start --table back --source t0 --dry-run --from file://" + dir
+	p.awaitNoWarning("east", plan+exactlyNow())
+
+	// East cannot tell this from a failover just before the end of west.
+	p.node(west).Kill()
+	plan += exactlyNow()
+	p.await("east", plan, 0)
+	p.want("east", plan, 0, mayLack)
+}
+
 func TestCleanUnpairLeavesNoDoubtAtTheWriter(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

@@ -26,6 +26,7 @@ type event struct {
 type outcome struct {
 	job      job
 	took     time.Duration
+	cpu      time.Duration // of the compiler, the tests and the processes that they have waited for
 	passed   map[string]time.Duration
 	failed   []string // commands that repeat the failures, each with its recap
 	printed  string   // by the tests that did not pass
@@ -38,6 +39,9 @@ func runJob(j job, cmd *exec.Cmd) outcome {
 	events, err := cmd.CombinedOutput()
 	o := judge(j, events, err)
 	o.took = time.Since(start)
+	if cmd.ProcessState != nil {
+		o.cpu = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	}
 	return o
 }
 
@@ -100,8 +104,8 @@ func outputOf(test string, printed map[string][]string) (text string) {
 const recapMessages, recapLines, recapWidth = 3, 12, 300
 
 var (
-	message   = regexp.MustCompile(`^ {4,8}\S+\.go:\d+: `)                   // the first line of what a test has logged
-	serverLog = regexp.MustCompile(`end of the log of .*:\n$|ends with:\n$`) // what cleanups print after a failure
+	message   = regexp.MustCompile(`^ {4,8}\S+\.go:\d+: `)        // the first line of what a test has logged
+	serverLog = regexp.MustCompile(`log of .*:\n$|ends with:\n$`) // what cleanups print after a failure
 )
 
 // recap returns the last messages of a test, without the logs of servers, which would hide the reason for its failure.
@@ -139,8 +143,8 @@ func (r *report) add(o outcome) {
 	if len(o.failed) > 0 {
 		verdict = "FAIL"
 	}
-	fmt.Fprintf(r.out, "%s%-4s  %-40s %-13s %7.1fs %4d tests  (%d of %d)\n",
-		o.printed, verdict, o.job.pkg.dir, o.job.mode, o.took.Seconds(), len(o.job.tests), len(r.outcomes), r.jobs)
+	fmt.Fprintf(r.out, "%s%-4s  %-40s %-13s %7.1fs %7.1fs CPU %4d tests  (%d of %d)\n",
+		o.printed, verdict, o.job.pkg.dir, o.job.mode, o.took.Seconds(), o.cpu.Seconds(), len(o.job.tests), len(r.outcomes), r.jobs)
 }
 
 // finish returns an error if a test has failed, or none has run.

@@ -41,6 +41,20 @@ func Pause(ctx context.Context, d time.Duration) error {
 	return retry.Sleep(ctx, time.Until(onGrid(time.Now().Add(d), d)))
 }
 
+// PauseBetween is a Pause for longest, which a signal of early shortens, but not below shortest.
+func PauseBetween(ctx context.Context, shortest, longest time.Duration, early <-chan struct{}) error {
+	due := onGrid(time.Now().Add(longest), longest)
+	if err := Pause(ctx, shortest); err != nil {
+		return err
+	}
+	select {
+	case <-ctx.Done():
+	case <-early:
+	case <-time.After(time.Until(due)):
+	}
+	return ctx.Err()
+}
+
 // grid is the period of the raft tick. Loops whose interval is a multiple of it run at the same
 // instants, because waking an idle process costs more than most steps do.
 const grid = 50 * time.Millisecond

@@ -23,6 +23,18 @@ func TestStepsOnTicksAndSignals(t *testing.T) {
 	})
 }
 
+func TestSignalShortensAPause(t *testing.T) {
+	for signal, want := range map[time.Duration]time.Duration{0: 10, 20: 20, 40: 30} {
+		synctest.Test(t, func(t *testing.T) {
+			early, began := make(chan struct{}, 1), time.Now()
+			defer time.AfterFunc(signal, func() { Signal(early) }).Stop()
+			if err := PauseBetween(t.Context(), 10, 30, early); err != nil || time.Since(began) != want {
+				t.Errorf("with a signal after %v: %v, %v", signal, time.Since(began), err)
+			}
+		})
+	}
+}
+
 func TestLoopsShareTheirInstants(t *testing.T) {
 	a, b := onGrid(phase.Add(1010*time.Millisecond), time.Second), onGrid(phase.Add(990*time.Millisecond), 2*grid)
 	if own := phase.Add(time.Millisecond); !a.Equal(b) || !onGrid(own, 20*time.Millisecond).Equal(own) {

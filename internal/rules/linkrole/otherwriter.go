@@ -51,30 +51,31 @@ const missingEndGrace = 10 * time.Second
 // no confirmation at first, because its cluster may have been down for long.
 func SilentLinks(t *Table) (silent Links) {
 	for _, k := range t.Links {
-		if t.MayBeTakenOver(k) && !k.PeerIsLost() && !t.Session(k.Name).confirms(k, t.Now) {
+		if t.needsConfirmation(k) && t.Session(k.Name).isSilent(k, t.Now) {
 			silent = append(silent, k)
 		}
 	}
 	return silent
 }
 
-// confirms reports whether the peer of an active source was recently known not to have replaced this cluster. Under a
-// strict fence, that knowledge ends with the write lease at the latest.
-func (s *Session) confirms(k *Link, now time.Time) bool {
-	if s.namedWriter(k) != "" {
-		return false
+func (ls Links) needsConfirmation(k *Link) bool { return ls.MayBeTakenOver(k) && !k.PeerIsLost() }
+
+// confirmedAt returns the last time at which the peer of an active source is known not to have replaced this cluster. A
+// write lease does not show that, because an operator can override it.
+func (s *Session) confirmedAt(k *Link, now time.Time) time.Time {
+	if created := time.Unix(k.CreatedUnix, 0); !created.After(now) { // another leader's clock may have been ahead
+		return latest(s.reportedAt, created)
 	}
-	lifetime := answerLifetime
-	if k.NeedsLease() {
-		if s.Leases.LeaseEnd().After(now) {
-			return true
-		}
-		lifetime = min(lifetime, millis(k.RoleMS))
-	}
-	age := now.Sub(time.Unix(k.CreatedUnix, 0)) // the first answer takes time too
-	hasEnd := min(now.Sub(s.reportedAt), age) <= missingEndGrace
-	return age <= lifetime || now.Sub(s.askedAt) <= lifetime && hasEnd
+	return s.reportedAt
 }
+
+// isSilent reports whether the peer's next confirmation is overdue, or the peer names another writer.
+func (s *Session) isSilent(k *Link, now time.Time) bool {
+	confirmed := s.confirmedAt(k, now)
+	return s.namedWriter(k) != "" || now.Sub(latest(s.askedAt, confirmed)) > answerLifetime || now.Sub(confirmed) > missingEndGrace
+}
+
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
 
 // namedWriter returns the third cluster that a target of this one has last reported as the writer, or "".
 func (s *Session) namedWriter(k *Link) string {
@@ -99,14 +100,19 @@ func (ls Links) MayStillAnswer(k *Link) bool {
 	return peerCreated(k) == 0 || peerCreated(next) == peerCreated(k)
 }
 
-// LiveWriters returns what is known of a table's other writers, of which its descriptor has recorded one.
-func LiveWriters(t *Table, recorded writers.Other) writers.Live {
+// LiveWriters returns what is known of a table's other writers, of which its descriptor has recorded one. age is that of a
+// writers.Query.
+func LiveWriters(t *Table, recorded writers.Other, age time.Duration) writers.Live {
 	live := writers.Live{Other: recorded}
 	if silent := SilentLinks(t); len(silent) > 0 {
 		live.Silent = cmp.Or(t.Session(silent[0].Name).namedWriter(silent[0]), silent[0].Remote)
 	}
 	for _, k := range t.Links {
-		live.Linked = slices.MaxFunc([]time.Time{live.Linked, time.Unix(k.CreatedUnix, 0), t.Session(k.Name).namedWriterAt}, time.Time.Compare).UTC()
+		session := t.Session(k.Name)
+		live.KnownSince = latest(live.KnownSince, time.Unix(k.CreatedUnix, 0), session.namedWriterAt).UTC()
+		if live.Silent == "" && t.needsConfirmation(k) && t.Now.Sub(session.confirmedAt(k, t.Now)) > age {
+			live.Pending = true
+		}
 	}
 	return live
 }

@@ -89,7 +89,7 @@ func TestTargetTellsItsSourceOfASuccessor(t *testing.T) {
 	talk(second, third)
 	testenv.Must(t, first.Edit(linkrole.Edit{}, []string{"l12"}))
 	talk(first, third) // cluster 2 is silent meanwhile
-	if got := linkrole.LiveWriters(first.Table(), writers.Other{}); got.Silent != "2" {
+	if got := linkrole.LiveWriters(first.Table(), writers.Other{}, 0); got.Silent != "2" {
 		t.Errorf("%+v", got)
 	}
 }

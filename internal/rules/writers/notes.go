@@ -5,13 +5,22 @@ import (
 	"time"
 )
 
-// Live is what a cluster knows of a table now.
+// Query asks the control plane what a folder must note before it gets rows of some tables.
+type Query struct {
+	Tables []int32 `json:"tables"`
+	// Age is that of the newest row. It is a duration, so the clocks of the two nodes need not agree.
+	Age time.Duration `json:"age_nanos,omitempty"`
+}
+
+// Live is the answer to a Query for one table.
 type Live struct {
 	Other  Other  `json:"other,omitzero"`
 	Silent string `json:"silent,omitempty"` // a cluster that could take the table over, and does not report on it
-	// Linked is when the table got its newest link, or when a standby last named another writer. It is zero without links.
-	// Unless a peer is Silent, Other shows each takeover since then.
-	Linked time.Time `json:"linked,omitzero"`
+	// Pending says that no peer is silent yet, but that one has not reported since the newest row. The rows must wait.
+	Pending bool `json:"pending,omitempty"`
+	// KnownSince is when the table got its newest link, or when a standby last named another writer. It is zero without
+	// links. Unless a peer is Silent, Other shows each takeover since then.
+	KnownSince time.Time `json:"known_since,omitzero"`
 }
 
 // Notes is what a backup folder has recorded of a table.
@@ -24,14 +33,14 @@ type Notes struct {
 }
 
 // Next returns the notes that a folder should have, given what was live at a time. That time is by the clock of the node
-// that asked, and live.Linked is by that of the control plane's leader.
+// that asked, and live.KnownSince is by that of the control plane's leader.
 func (n Notes) Next(live Live, asked time.Time) Notes {
 	n.Other = Later(n.Other, live.Other)
 	switch {
 	case !n.Silence.Continues():
 		n.Silence = n.Silence.Next(live.Silent, asked)
 	case live.Silent == "" && !asked.Before(n.Silence.Since):
-		answered := !live.Linked.IsZero() && !live.Linked.After(n.Silence.Since)
+		answered := !live.KnownSince.IsZero() && !live.KnownSince.After(n.Silence.Since)
 		n.Silence = n.Silence.Next("", asked)
 		if !answered {
 			n.Unanswered = n.Silence

@@ -5,7 +5,7 @@
 // writer. That record outlives the table's links, and each of its states is copied to the table's backup folders.
 //
 // A cluster that is cut off does not learn of a failover. Its folders therefore also note a peer's silence, which only that
-// peer's answer cancels. An archive stores these notes before the log that they limit.
+// peer's answer cancels. Rows enter a folder only after a later answer of each peer, or after such a note.
 package writers
 
 import (

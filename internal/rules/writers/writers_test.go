@@ -76,16 +76,16 @@ func TestRestoreWarnsUnlessTheFolderIsThatOfTheWriter(t *testing.T) {
 
 func TestOnlyAnAnswerCancelsASilence(t *testing.T) {
 	at := func(seconds int64) time.Time { return time.Unix(seconds, 0).UTC() }
-	silent := Notes{}.Next(Live{Silent: "rome", Linked: at(5)}, at(1000))
+	silent := Notes{}.Next(Live{Silent: "rome", KnownSince: at(5)}, at(1000))
 	for name, c := range map[string]struct {
 		live  Live
 		asked int64
 		want  Other
 	}{
-		"an answer":                 {Live{Linked: at(5)}, 2000, Other{}},
-		"an answer from before":     {Live{Linked: at(5)}, 999, Other{Cluster: "rome", Since: at(1000), Silent: true}},
-		"another cluster is silent": {Live{Silent: "oslo", Linked: at(5)}, 2000, Other{Cluster: "rome", Since: at(1000), Silent: true}},
-		"a newer link":              {Live{Linked: at(1001)}, 2000, Other{Cluster: "rome", Until: at(2000)}},
+		"an answer":                 {Live{KnownSince: at(5)}, 2000, Other{}},
+		"an answer from before":     {Live{KnownSince: at(5)}, 999, Other{Cluster: "rome", Since: at(1000), Silent: true}},
+		"another cluster is silent": {Live{Silent: "oslo", KnownSince: at(5)}, 2000, Other{Cluster: "rome", Since: at(1000), Silent: true}},
+		"a newer link":              {Live{KnownSince: at(1001)}, 2000, Other{Cluster: "rome", Until: at(2000)}},
 		"no link":                   {Live{}, 2000, Other{Cluster: "rome", Until: at(2000)}},
 		"no link, and a writer":     {Live{Other: Other{Cluster: "oslo", Since: at(7)}}, 2000, Other{Cluster: "oslo", Since: at(7)}},
 	} {
@@ -93,7 +93,7 @@ func TestOnlyAnAnswerCancelsASilence(t *testing.T) {
 		if got := next.Merge(silent).Limit(Other{}); got != c.want || next.Next(c.live, at(c.asked)) != next {
 			t.Errorf("%s: %+v limit to %+v", name, next, got)
 		}
-		later := next.Next(Live{Silent: "rome"}, at(3000)).Next(Live{Linked: at(5)}, at(4000))
+		later := next.Next(Live{Silent: "rome"}, at(3000)).Next(Live{KnownSince: at(5)}, at(4000))
 		if got := later.Limit(Other{}); !c.want.Silent && got != c.want {
 			t.Errorf("%s, and an answer to the next silence: %+v", name, got)
 		}

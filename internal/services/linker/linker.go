@@ -49,8 +49,8 @@ type Options struct {
 	Self func() direct.Options
 	// Archive configures the log archives. New sets its Identity and Writers.
 	Archive archive.Options
-	// Writers asks the control plane's leader about the other writers of some tables.
-	Writers func(ctx context.Context, tables []int32) (map[int32]writers.Live, error)
+	// Writers asks the control plane's leader about the other writers of some tables. It waits while an answer is pending.
+	Writers func(context.Context, writers.Query) (map[int32]writers.Live, error)
 	// Backups are read by the syncs of links that have seed_from.
 	Backups Backups
 	// Loads and Pace are for the initial syncs that make files, see seed.Scheduler.

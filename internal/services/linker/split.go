@@ -72,7 +72,7 @@ func checkLinkForSplit(ctx context.Context, node *pki.Node, k *admin.Link, remot
 // GrowTopics gives every topic that the table publishes to at least count partitions.
 func GrowTopics(ctx context.Context, table metaapi.Table, count int32) (err error) {
 	for _, s := range table.Streams {
-		if !s.Standing && s.Feed == nil { // a feed keeps its partition count
+		if isOfLink(s) { // a feed keeps its partition count
 			err = errors.Join(err, growTopic(ctx, &s, int(count)))
 		}
 	}

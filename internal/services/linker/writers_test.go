@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/rules/writers"
@@ -16,9 +17,9 @@ func TestPeerIsSilentUnlessTheControlPlaneAnswers(t *testing.T) {
 	version, answer, failure := metaapi.Version5, map[int32]writers.Live(nil), errors.New("no leader")
 	l := &Linker{opts: Options{
 		Logger: slog.New(slog.DiscardHandler), ClusterVersion: func() metaapi.ClusterVersion { return version },
-		Writers: func(_ context.Context, tables []int32) (map[int32]writers.Live, error) {
-			if !slices.Equal(tables, []int32{1}) {
-				t.Errorf("the control plane is asked about the tables %v", tables)
+		Writers: func(_ context.Context, q writers.Query) (map[int32]writers.Live, error) {
+			if !slices.Equal(q.Tables, []int32{1}) || q.Age != time.Minute {
+				t.Errorf("the control plane is asked %+v", q)
 			}
 			return answer, failure
 		},
@@ -30,7 +31,7 @@ func TestPeerIsSilentUnlessTheControlPlaneAnswers(t *testing.T) {
 	})
 	check := func(want map[int32]writers.Live) {
 		t.Helper()
-		if got := l.liveWriters(t.Context(), []int32{1, 2, 3}); !maps.Equal(got, want) {
+		if got := l.liveWriters(t.Context(), writers.Query{Tables: []int32{1, 2, 3}, Age: time.Minute}); !maps.Equal(got, want) {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/basics/wake"
 	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
@@ -35,7 +36,7 @@ func (tx *Tx) writerSoFar(t *metaapi.Table, next linkrole.Links) writers.Other {
 // WriterWithoutLinks returns the OtherWriter of a table for which the control plane has no links. If the table still has
 // their streams, a rebuild has lost the links, and so no peer is asked whether it has taken over.
 func WriterWithoutLinks(t *metaapi.Table, now time.Time) writers.Other {
-	if t.OtherWriter.Continues() || len(t.Streams)+len(t.Inbound) == len(StreamsWithoutLink(t)) {
+	if t.OtherWriter.Continues() || !HasLinkStreams(t) {
 		return t.OtherWriter
 	}
 	return t.OtherWriter.Next(writers.Unnamed, now)
@@ -65,15 +66,18 @@ func (tx *Tx) RecordOtherWriters() bool {
 }
 
 // Writers says what backup folders should note about some tables, by id. It omits purged tables, and fails on a member
-// that does not lead. Below cluster version 5 there is nothing to note.
-func (s *Service) Writers(tables []int32) (map[int32]writers.Live, error) {
+// that does not lead. Below cluster version 5 there is nothing to note. A pending answer makes the next poll start early.
+func (s *Service) Writers(q writers.Query) (map[int32]writers.Live, error) {
 	live := map[int32]writers.Live{}
 	err := s.Host.View(func(l *Leader) {
-		for _, id := range tables {
+		for _, id := range q.Tables {
 			if l.Acknowledged() < metaapi.Version5 {
 				live[id] = writers.Live{}
 			} else if t := l.Tables[id]; t != nil {
-				live[id] = linkrole.LiveWriters(l.Leases.RolesOf(id), t.OtherWriter)
+				live[id] = linkrole.LiveWriters(l.Leases.RolesOf(id), t.OtherWriter, q.Age)
+			}
+			if live[id].Pending {
+				wake.Signal(s.PollWake)
 			}
 		}
 	})

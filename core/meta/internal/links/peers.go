@@ -26,7 +26,9 @@ const (
 	PollEvery = time.Second
 	// idlePause is the pause while there is no cluster to poll. It is short, so a new leader polls
 	// soon.
-	idlePause      = 100 * time.Millisecond
+	idlePause = 100 * time.Millisecond
+	// minPause is the pause while a backup folder waits for an answer. It bounds the cost with many nodes and links.
+	minPause       = 250 * time.Millisecond
 	requestTimeout = 2 * time.Second
 	// startupFenceTimeout is how long a newly started cluster waits to learn that it is not fenced off.
 	startupFenceTimeout = 10 * time.Second
@@ -147,7 +149,7 @@ func (s *Service) PollPeers(ctx context.Context) error {
 				requests.Go(func() { s.PollPeer(ctx, p); asking.Delete(p.Name) })
 			}
 		}
-		if wake.Pause(ctx, pause) != nil {
+		if wake.PauseBetween(ctx, min(minPause, pause), pause, s.PollWake) != nil {
 			return nil
 		}
 	}

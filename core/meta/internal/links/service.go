@@ -46,6 +46,8 @@ type Service struct {
 
 	// WitnessWake must have capacity 1. A signal sends the next reports to the witnesses at once.
 	WitnessWake chan struct{}
+	// PollWake must have capacity 1. A signal starts the next poll of the remote clusters early.
+	PollWake chan struct{}
 	// LostRemotes says by name whether a remote cluster has failed the last request for its members.
 	LostRemotes sync.Map
 }

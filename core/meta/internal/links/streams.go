@@ -45,6 +45,11 @@ func StreamsWithoutLink(t *metaapi.Table) []metaapi.Stream {
 	return list
 }
 
+// HasLinkStreams reports whether a table publishes to a link or applies one.
+func HasLinkStreams(t *metaapi.Table) bool {
+	return len(t.Streams)+len(t.Inbound) > len(StreamsWithoutLink(t))
+}
+
 // deriveDescriptor returns a copy of t with the fields that follow from its links. Linked stays set when the
 // last link is removed: without tombstones, a returning peer would resurrect deleted rows.
 func (e *edit) deriveDescriptor(t *metaapi.Table) (*metaapi.Table, error) {
