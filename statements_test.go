@@ -146,3 +146,28 @@ func readsOfLinkFields(files []sourceFile) (places []string) {
 	}
 	return places
 }
+
+// blob.Store.Create also reports fs.ErrExist for a name below a stray file, which a caller would count as stored.
+func TestBackupFoldersAreWrittenThroughLayout(t *testing.T) {
+	for _, place := range directCreates(parseTree(t, false)) {
+		t.Errorf("%s creates a file of a backup folder: use layout.Create", place)
+	}
+	planted := parseText(t, "backup/a.go", `package a; func f() { os.Create(a); layout.Create(ctx, s, a, b); s.Files().Create(ctx, a, b) }`)
+	if found := directCreates(planted); len(found) != 1 {
+		t.Errorf("one call was planted, and %q found", found)
+	}
+}
+
+func directCreates(files []sourceFile) (places []string) {
+	for _, f := range files {
+		if !strings.HasPrefix(f.path, "backup/") || slices.Contains([]string{"layout", "export"}, f.Name.Name) {
+			continue
+		}
+		for node := range ast.Preorder(f.File) {
+			if n, ok := node.(*ast.SelectorExpr); ok && n.Sel.Name == "Create" && !slices.Contains([]string{"layout", "store", "os"}, types.ExprString(n.X)) {
+				places = append(places, f.positions.Position(n.Pos()).String())
+			}
+		}
+	}
+	return places
+}

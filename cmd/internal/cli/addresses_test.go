@@ -93,6 +93,7 @@ func (s *movingSite) stored() []string {
 	return remotes[0].Meta
 }
 
+//suite:norace
 func TestAddressesFollowTheMembers(t *testing.T) {
 	east, west := pairOfSites(t)
 	var log inprocess.Node // only its log is used

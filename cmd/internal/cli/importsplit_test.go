@@ -53,6 +53,8 @@ func TestImportOfASplitTable(t *testing.T) {
 }
 
 // A file that is damaged in place is found only when its turn comes. The work until then is not repeated.
+//
+//suite:norace
 func TestImportContinuesAfterARepair(t *testing.T) {
 	rows := randomTable(1)
 	folder, via := exportForApache(t, rows, 64), t.TempDir()

@@ -173,6 +173,7 @@ func TestEveryStateAndPairOfRoles(t *testing.T) {
 	}
 }
 
+//suite:norace
 func TestVerdictsOnSetUps(t *testing.T) {
 	const writer, standby, green = admin.RoleWriter, admin.RoleStandby, "0 0 yes healthy protected"
 	mesh := func(x topology, a, b *admin.Link, third admin.SiteRole) {

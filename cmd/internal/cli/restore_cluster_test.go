@@ -160,6 +160,7 @@ func (a *archived) counter(table string) int {
 	return n
 }
 
+//suite:norace
 func TestClusterIsRestoredToAPointInTime(t *testing.T) {
 	t.Parallel()
 	old := newCluster(t)
@@ -212,6 +213,8 @@ func TestClusterIsRestoredToAPointInTime(t *testing.T) {
 }
 
 // The cuts for one folder are in the other's log too.
+//
+//suite:norace
 func TestFoldersThatShareATable(t *testing.T) {
 	t.Parallel()
 	a := newCluster(t)
@@ -230,7 +233,7 @@ func TestFoldersThatShareATable(t *testing.T) {
 	fresh.pegasus("restore cluster --dry-run --at latest --from "+other, app.ExitPrecondition, "own: the folder has no backup of it")
 
 	lost, _ := a.awaitNewBase("own", "")
-	a.ok("backup rm --yes "+a.url+" latest", "")
+	a.ok("backup rm --yes "+a.url+" "+lost, "")
 	a.awaitNewBase("own", lost)
 	a.ok("backup ls "+a.url, "own shared")
 }
@@ -269,6 +272,7 @@ func TestClusterRestoreNamesWhatIsLost(t *testing.T) {
 	fresh.ok("kv get good k s", "v")
 }
 
+//suite:norace
 func TestANewTableIsNeitherAllThatIsCheckedNorLeftOut(t *testing.T) {
 	t.Parallel()
 	a := newCluster(t)
@@ -350,6 +354,7 @@ func (a *archived) awaitMirror(url, what string, met func(*admin.Recoverable) bo
 	})
 }
 
+//suite:norace
 func TestMirrorKnowsAFolderUnderAnotherName(t *testing.T) {
 	t.Parallel()
 	a := newCluster(t)

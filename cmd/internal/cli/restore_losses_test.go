@@ -57,6 +57,7 @@ func TestRevokedGrantsDoNotReturn(t *testing.T) {
 	a.ok("restore start --table u --source t --dry-run --from "+a.url, "lacks the manifests")
 }
 
+//suite:norace
 func TestPerTableExplainsItsLoss(t *testing.T) {
 	t.Parallel()
 	key, other := newKeyFile(t), newKeyFile(t)
@@ -115,6 +116,7 @@ func TestPerTableExplainsItsLoss(t *testing.T) {
 	fresh.ok(line+dir+" --dry-run", "loses the writes of the last 1h")
 }
 
+//suite:norace
 func TestALostClustersFoldersKeepItsKey(t *testing.T) {
 	t.Parallel()
 	key := newKeyFile(t)

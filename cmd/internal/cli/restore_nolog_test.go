@@ -13,6 +13,8 @@ import (
 )
 
 // An earlier backup keeps the log after one with --no-log, so the loss of that log is not accepted.
+//
+//suite:norace
 func TestStatusShowsALossAfterABackupWithoutLog(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

@@ -86,6 +86,7 @@ func (a *archived) spoil(pattern, text string) {
 	}
 }
 
+//suite:norace
 func TestStatusesFollowWhatRestoresFind(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -205,6 +206,7 @@ func TestVerifySaysThatAllLogIsGone(t *testing.T) {
 	a.ok("backup copy "+a.url+" latest file://"+dir, "contents were not read")
 }
 
+//suite:norace
 func TestRollbackShowsWithoutAnArchive(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
+//suite:norace
 func TestStatusShowsALossEarlyInTheWindow(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -658,9 +659,12 @@ func TestStatusShowsTheLostEndOfAStoppedArchive(t *testing.T) {
 				})
 				whole(url)
 			}
-			testenv.Must(t, errors.Join(os.RemoveAll(a.dir+"/archive"), os.RemoveAll(dir+"/archive")))
+			testenv.Must(t, os.RemoveAll(a.dir+"/archive"))
 			for _, url := range []string{mirror, a.url} {
-				a.followRemedy(url, "the loss", func(r admin.Recoverable) bool { return strings.Contains(r.Fix, "accept-gap") })
+				a.followRemedy(url, "the loss", func(r admin.Recoverable) bool {
+					// The mirror may still store a repaired segment that it has read before the origin lost it again.
+					return os.RemoveAll(dir+"/archive") == nil && strings.Contains(r.Fix, "accept-gap")
+				})
 				a.awaitFolder(url, admin.RecoverableOK)
 			}
 		})

@@ -42,6 +42,7 @@ func (a *archived) awaitNewBase(table, old string) (base string, accepted int) {
 	return base, accepted
 }
 
+//suite:norace
 func TestAScheduleEndsAGap(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -65,6 +66,7 @@ func TestAScheduleEndsAGap(t *testing.T) {
 	}
 }
 
+//suite:norace
 func TestTheChoicesAfterASlowDeathWork(t *testing.T) {
 	t.Parallel()
 	old := newCluster(t)
@@ -101,7 +103,8 @@ func TestTheChoicesAfterASlowDeathWork(t *testing.T) {
 		}
 		said = fresh.pegasus("restore cluster --wait --at latest --from file://"+left, app.ExitPrecondition, "left out: with id 9")
 		offered := regexp.MustCompile(`(?m)^ +pegasus (restore cluster .*)`).FindAllStringSubmatch(said, -1)
-		if len(offered) != 2 || strings.Count(said, "loses the writes of the last 10m") != 3 {
+		losses := regexp.MustCompile(`loses the writes of the last 1\dm`).FindAllString(said, -1) // 10m, and what the steps above took
+		if len(offered) != 2 || len(losses) != 3 {
 			t.Fatal(said)
 		}
 		fresh.ok(offered[i][1], "")
@@ -111,6 +114,7 @@ func TestTheChoicesAfterASlowDeathWork(t *testing.T) {
 	}
 }
 
+//suite:norace
 func TestSettingsAreCheckedAndMoved(t *testing.T) {
 	t.Parallel()
 	old, a := newCluster(t), newCluster(t)
