@@ -213,6 +213,23 @@ func TestOnlyALaterAnswerConfirmsARow(t *testing.T) {
 	}
 }
 
+// Without its end, the peer's table has accepted writes, which the new end may merge into this table.
+func TestPeerThatQuicklyReplacesItsEndLeavesADoubt(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome, standby))
+	c.hear(report(7))
+	if got := c.live("u"); got.Other != (writers.Other{}) {
+		t.Errorf("after the first report: %+v", got)
+	}
+	c.step(time.Second)
+	unlinked := c.now
+	c.step(time.Second)
+	c.hear(report(8))
+	if got := c.live("u"); !got.Other.Affects(unlinked) || got.Other.Continues() {
+		t.Errorf("%+v", got)
+	}
+}
+
 func TestLinkFromTheFutureConfirmsNothing(t *testing.T) {
 	c := newLinkCluster(t)
 	c.ok("PUT", "/api/v1/links", set(rome, standby))

@@ -47,17 +47,7 @@ func (k *Link) isSoleWritersEnd() bool {
 // missingEndGrace is for how long a peer that answers may lack its end of a link: the ends are added or removed one after the other.
 const missingEndGrace = 10 * time.Second
 
-// SilentLinks returns the links of a table whose peers do not confirm that this cluster is the only writer. A new leader has
-// no confirmation at first, because its cluster may have been down for long.
-func SilentLinks(t *Table) (silent Links) {
-	for _, k := range t.Links {
-		if t.needsConfirmation(k) && t.Session(k.Name).isSilent(k, t.Now) {
-			silent = append(silent, k)
-		}
-	}
-	return silent
-}
-
+// needsConfirmation reports whether the peer of a link could replace this cluster as the writer, unknown to this cluster.
 func (ls Links) needsConfirmation(k *Link) bool { return ls.MayBeTakenOver(k) && !k.PeerIsLost() }
 
 // confirmedAt returns the last time at which the peer of an active source is known not to have replaced this cluster. A
@@ -69,7 +59,8 @@ func (s *Session) confirmedAt(k *Link, now time.Time) time.Time {
 	return s.reportedAt
 }
 
-// isSilent reports whether the peer's next confirmation is overdue, or the peer names another writer.
+// isSilent reports whether the peer's next confirmation is overdue, or the peer names another writer. A new leader has
+// no confirmation at first, because its cluster may have been down for long.
 func (s *Session) isSilent(k *Link, now time.Time) bool {
 	confirmed := s.confirmedAt(k, now)
 	return s.namedWriter(k) != "" || now.Sub(latest(s.askedAt, confirmed)) > answerLifetime || now.Sub(confirmed) > missingEndGrace
@@ -89,28 +80,33 @@ func (s *Session) namedWriter(k *Link) string {
 	return report.Successor
 }
 
-// MayStillAnswer reports whether these links can tell what the peer of their earlier link k has done. That needs both ends
-// of the same link, and a peer that is not fenced off.
-func (ls Links) MayStillAnswer(k *Link) bool {
-	next := ls.Named(k.Name)
-	if next == nil || next.CreatedUnix != k.CreatedUnix || next.PeerIsLost() {
-		return false
-	}
+// UnsettledLinks returns the links of a table whose peers may have accepted writes, of which no answer can tell once the
+// table has the next links. Either the peer is silent and will not be asked again, or it was without its end for some time.
+func UnsettledLinks(t *Table, next Links) (unsettled Links) {
 	peerCreated := func(k *Link) int64 { return cmp.Or(k.PeerFacts, new(admin.PeerFacts)).CreatedUnix }
-	return peerCreated(k) == 0 || peerCreated(next) == peerCreated(k)
+	for _, k := range t.Links {
+		later := next.Named(k.Name)
+		ends := later == nil || later.CreatedUnix != k.CreatedUnix || later.PeerIsLost()
+		peerHasNewEnd := !ends && peerCreated(k) != 0 && peerCreated(later) != peerCreated(k)
+		if t.needsConfirmation(k) && (peerHasNewEnd || ends && t.Session(k.Name).isSilent(k, t.Now)) {
+			unsettled = append(unsettled, k)
+		}
+	}
+	return unsettled
 }
 
 // LiveWriters returns what is known of a table's other writers, of which its descriptor has recorded one. age is that of a
 // writers.Query.
 func LiveWriters(t *Table, recorded writers.Other, age time.Duration) writers.Live {
 	live := writers.Live{Other: recorded}
-	if silent := SilentLinks(t); len(silent) > 0 {
-		live.Silent = cmp.Or(t.Session(silent[0].Name).namedWriter(silent[0]), silent[0].Remote)
-	}
 	for _, k := range t.Links {
 		session := t.Session(k.Name)
 		live.KnownSince = latest(live.KnownSince, time.Unix(k.CreatedUnix, 0), session.namedWriterAt).UTC()
-		if live.Silent == "" && t.needsConfirmation(k) && t.Now.Sub(session.confirmedAt(k, t.Now)) > age {
+		switch {
+		case !t.needsConfirmation(k) || live.Silent != "":
+		case session.isSilent(k, t.Now):
+			live.Silent, live.Pending = cmp.Or(session.namedWriter(k), k.Remote), false
+		case t.Now.Sub(session.confirmedAt(k, t.Now)) > age:
 			live.Pending = true
 		}
 	}

@@ -17,7 +17,7 @@ func (tx *Tx) otherWriter(t *metaapi.Table, next linkrole.Links) writers.Other {
 	return next.OtherWriter(tx.writerSoFar(t, next), tx.now)
 }
 
-// writerSoFar returns a table's OtherWriter just before its links change. A silent peer counts as a writer if no answer can
+// writerSoFar returns a table's OtherWriter just before its links change. A peer counts as a writer if no answer can
 // settle that afterwards.
 func (tx *Tx) writerSoFar(t *metaapi.Table, next linkrole.Links) writers.Other {
 	recorded, stored := t.OtherWriter, tx.Leases.RolesOf(t.ID)
@@ -25,10 +25,8 @@ func (tx *Tx) writerSoFar(t *metaapi.Table, next linkrole.Links) writers.Other {
 		return recorded
 	}
 	recorded = stored.OtherWriter(recorded, tx.now) // RecordOtherWriters may not have reached the table yet
-	for _, k := range linkrole.SilentLinks(stored) {
-		if !next.MayStillAnswer(k) {
-			recorded = recorded.Next(k.Remote, tx.now)
-		}
+	for _, k := range linkrole.UnsettledLinks(stored, next) {
+		recorded = recorded.Next(k.Remote, tx.now)
 	}
 	return recorded
 }
