@@ -12,6 +12,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
@@ -95,6 +96,7 @@ func TestLogWaitsForANoteThatFails(t *testing.T) {
 // An archive that catches up needs no new answer of a peer, unless that answer may end a silence.
 func TestQueryHasTheAgeOfTheLog(t *testing.T) {
 	m := newManyTables(t, 1, nil)
+	m.cut = hlc.Of(time.Now().Add(-time.Hour))
 	n := m.node(1, m.files, false, oneFolder)
 	for i, step := range []struct {
 		silent  string

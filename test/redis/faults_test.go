@@ -198,10 +198,22 @@ func testLinearizable(t *testing.T, c *rig.Cluster, gateways []string, apis []ap
 	var stopped atomic.Bool
 	var clients sync.WaitGroup
 	done := make([]atomic.Int64, 12)
+	// Without this limit, the same clients keep winning conflicts. The values then grow, and the losers get even slower.
+	isFarAhead := func(i int) bool {
+		for rival := range done {
+			if done[i].Load() > done[rival].Load()+10 {
+				return true
+			}
+		}
+		return false
+	}
 	for i := range done {
 		r := goRedis(t, goredis.Options{Addr: gateways[i%len(gateways)]})
 		clients.Go(func() {
-			for ; !stopped.Load(); time.Sleep(rand.N(20 * time.Millisecond)) { // which keeps the value small
+			for ; !stopped.Load(); time.Sleep(rand.N(20 * time.Millisecond)) {
+				if isFarAhead(i) {
+					continue
+				}
 				a := appended{id: strconv.FormatInt(ids.Add(1), 36) + ".", client: i, began: time.Since(began)}
 				before, err := appenders[i%2](ctx, r, apis[i%len(apis)], a.id)
 				a.before, a.unknown = before, err != nil && strings.HasPrefix(err.Error(), "OUTCOMEUNKNOWN")

@@ -118,6 +118,7 @@ func (f *fixture) fill(key string, fields int, value []byte, opts ...client.Writ
 	}
 }
 
+//suite:norace
 func TestLargeHashesAreNeverAnsweredInPart(t *testing.T) {
 	f := start(t, Options{Hashes: true})
 	f.fill("heavy", 36, make([]byte, 500_000))
