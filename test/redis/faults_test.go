@@ -235,9 +235,12 @@ func testLinearizable(t *testing.T, c *rig.Cluster, gateways []string, apis []ap
 	stop := func() { stopped.Store(true); clients.Wait() }
 	defer stop()
 	progress := func() {
+		from := make([]int64, len(done))
 		for i := range done {
-			from := done[i].Load()
-			testenv.Await(t, fmt.Sprintf("client %d gets on", i), func() bool { return done[i].Load() >= from+3 })
+			from[i] = done[i].Load()
+		}
+		for i := range done {
+			testenv.Await(t, fmt.Sprintf("client %d gets on", i), func() bool { return done[i].Load() >= from[i]+3 })
 		}
 	}
 	kills := testenv.Soak(3, 30)
