@@ -103,8 +103,7 @@ func TestTheChoicesAfterASlowDeathWork(t *testing.T) {
 		}
 		said = fresh.pegasus("restore cluster --wait --at latest --from file://"+left, app.ExitPrecondition, "left out: with id 9")
 		offered := regexp.MustCompile(`(?m)^ +pegasus (restore cluster .*)`).FindAllStringSubmatch(said, -1)
-		losses := regexp.MustCompile(`loses the writes of the last 1\dm`).FindAllString(said, -1) // 10m, and what the steps above took
-		if len(offered) != 2 || len(losses) != 3 {
+		if len(offered) != 2 || strings.Count(said, "loses the writes of the last 10m") != 3 {
 			t.Fatal(said)
 		}
 		fresh.ok(offered[i][1], "")
