@@ -206,7 +206,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} partitions of {{ $labels.name }} ({{ $labels.side }}) are {{ $labels.state }}"
-          action: "pegasus link status; docs/reference/findings.md says what to do in each state"
+          action: "pegasus link status; docs/reference/links.md says what to do in each state"
 
       - alert: PegasusLinkDiffers
         expr: max by (link) (pegasus_link_verify_different_keys) > 0
