@@ -37,7 +37,7 @@ func (s *Service) Routes(mux *http.ServeMux) {
 	get(a, admin.TableRoute, apiTableNamed)
 	serve(a, admin.DropTableRoute, s.apiDrop)
 	change(a, admin.RenameTableRoute, apiRename)
-	change(a, admin.SwapTableRoute, apiSwap)
+	serve(a, admin.SwapTableRoute, a.swap)
 	change(a, admin.SetReplicasRoute, apiSetReplicas)
 	serve(a, admin.SplitPlanRoute, s.planSplitAPI)
 	change(a, admin.EditEnvsRoute, apiUpdateEnvs)
@@ -155,15 +155,19 @@ func (s *Service) apiDrop(r *http.Request, _ none) (none, outcome) {
 		}
 		o.ReserveSeconds = n
 	}
-	return transact(s, r, func(tx *tx) (none, outcome) { return nil, tx.dropTable(r.PathValue("table"), o) })
+	name := r.PathValue("table")
+	requested := s.links.PollOnce(r.Context(), peersOfTable(s, name))
+	return transact(s, r, func(tx *tx) (none, outcome) { return nil, tx.dropTable(name, o, requested) })
 }
 
 func apiRename(tx *tx, r *http.Request, q admin.Rename) (none, outcome) {
 	return nil, tx.renameTable(r.PathValue("table"), q.Name)
 }
 
-func apiSwap(tx *tx, r *http.Request, q admin.Swap) (none, outcome) {
-	return nil, tx.swapTables(r.PathValue("table"), q.By)
+func (a api) swap(r *http.Request, q admin.Swap) (none, outcome) {
+	s, name := a.service, r.PathValue("table")
+	requested := s.links.PollOnce(r.Context(), peersOfTable(s, name))
+	return transact(s, r, func(tx *tx) (none, outcome) { return nil, tx.swapTables(name, q.By, requested) })
 }
 
 func apiSetReplicas(tx *tx, r *http.Request, q admin.SetReplicas) (none, outcome) {

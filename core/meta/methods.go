@@ -9,15 +9,13 @@ import (
 var methods = map[string]method{
 	wire.RPCQueryCfg:  queryCfg,
 	wire.RPCCreateApp: createApp,
+	wire.RPCDropApp:   dropApp,
 	wire.RPCCommand:   remoteCommand,
 
 	wire.RPCStartPartitionSplit:   startSplitRPC,
 	wire.RPCQueryPartitionSplit:   query(querySplitRPC),
 	wire.RPCControlPartitionSplit: controlSplitRPC,
 
-	wire.RPCDropApp: write(func(tx *tx, q *wire.DropAppRequest) (wire.Message, outcome) {
-		return nil, tx.dropTable(q.AppName, q.Options)
-	}),
 	wire.RPCRecallApp: write(func(tx *tx, q *wire.RecallAppRequest) (wire.Message, outcome) {
 		t, out := tx.recallTable(q.AppID, q.NewAppName)
 		if t == nil {

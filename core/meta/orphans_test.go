@@ -141,7 +141,7 @@ func TestLostTableWithAReusedIDIsSetAside(t *testing.T) {
 }
 
 func (m *splitModel) expire(table string) {
-	m.leader().decide(func(tx *tx) outcome { return tx.dropTable(table, wire.DropAppOptions{ReserveSeconds: 1}) }, func(outcome) {})
+	m.leader().decide(func(tx *tx) outcome { return tx.dropTable(table, wire.DropAppOptions{ReserveSeconds: 1}, tx.now) }, func(outcome) {})
 	m.step(10 * time.Second)
 }
 

@@ -1,13 +1,18 @@
 package meta
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/rules/pairing"
 	"github.com/pegasuskv/pegasus/internal/rules/writers"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
@@ -36,6 +41,7 @@ func TestOtherWriterFollowsTheLinks(t *testing.T) {
 		if got := c.table("u").OtherWriter; got.Continues() != want.other {
 			t.Errorf("%s: %+v", name, got)
 		}
+		c.peerAnswers(new(admin.PeerWord{Cluster: "rome"}))
 		c.ok("DELETE", "/api/v1/links/a", "")
 		if got := c.table("u").OtherWriter; got.Affects(linked) != want.other || got.Affects(c.now.Add(2*time.Second)) {
 			t.Errorf("%s, without its link: %+v", name, got)
@@ -162,16 +168,144 @@ func TestOnlyAnAnswerEndsTheDoubtAboutASilentPeer(t *testing.T) {
 	}
 }
 
+// peerAnswers sets the answer to all further polls, or none. It returns the number of those polls.
+func (c linkCluster) peerAnswers(word *admin.PeerWord) (polls *int) {
+	polls = new(int)
+	c.leader().links.AskPeer = func(context.Context, []string) (*admin.PeerWord, error) {
+		if *polls++; word == nil {
+			return nil, errors.New("no answer")
+		}
+		return word, nil
+	}
+	return polls
+}
+
+// pairedWithRome returns the writer of a pair, whose table u has link a.
+func pairedWithRome(t *testing.T) linkCluster {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome, standby))
+	c.leader().lead.links.Pairs = struct{ pairing.Expander }{}
+	c.ok("PUT", "/api/v1/links", strings.Replace(pairWithRome, `"first":"rome"`, `"first":"fra1"`, 1))
+	catalog := &admin.Catalog{Terms: "same", CatalogState: admin.CatalogState{Owner: "fra1"}}
+	c.leader().lead.links.PairWatch.RecordAnswer(admin.CatalogAnswer{Catalog: catalog}, c.now, nil)
+	c.text(func(tx *tx) outcome { tx.links().NextPairStep(map[string]bool{}); return done })
+	c.hear(report(7))
+	return c
+}
+
+// The peer may have taken over and accepted writes since its last answer, although that answer is only a second old.
+func TestLinkEndsWithoutDoubtOnlyAfterANewAnswer(t *testing.T) {
+	unchanged, tookOver := report(7), report(7)
+	tookOver.GivenUp = map[string]GivenUp{"a": {Number: 1, Why: "a failover"}}
+	for request, end := range map[string]func(linkCluster){
+		"link rm":       func(c linkCluster) { c.ok("PUT", "/api/v1/links", `{"remove":["a"],"unpair":true}`) },
+		"a drop":        func(c linkCluster) { c.request(c.metaLeader(), "DELETE", "/api/v1/tables/u", "") },
+		"a drop by RPC": func(c linkCluster) { c.dropByRPC("u") },
+		"a swap":        func(c linkCluster) { c.request(c.metaLeader(), "PUT", "/api/v1/tables/u/swap", `{"by":"v"}`) },
+	} {
+		for peer, answer := range map[string]*admin.PeerWord{
+			"is unchanged": unchanged.api(), "is down": nil, "has taken over": tookOver.api(), "has no end": {Cluster: "rome"},
+		} {
+			t.Run(request+", and the peer "+peer, func(t *testing.T) {
+				c := pairedWithRome(t)
+				c.step(time.Second)
+				id, before := c.table("u").ID, c.now
+				c.peerAnswers(answer)
+				end(c)
+				state := c.leader().lead.state
+				if got := state.tables[id].OtherWriter; got.Affects(before) != (peer != "is unchanged") {
+					t.Errorf("%+v", got)
+				}
+				if state.Links["a"] != nil && peer != "has taken over" {
+					t.Error("the link is left")
+				}
+			})
+		}
+	}
+}
+
+func (c linkCluster) dropByRPC(table string) {
+	replied := make(chan struct{})
+	var w wire.Writer
+	wire.AppendRequest(&w, &wire.Request{Name: wire.RPCDropApp}, &wire.DropAppRequest{AppName: table})
+	var req wire.Request
+	testenv.Must(c.t, wire.ParseRequest(w.Bytes(), &req))
+	c.leader().Handle(req.Name, req.Body, func(wire.ErrorCode, wire.Message) { close(replied) })
+	testenv.Await(c.t, "the reply", func() bool {
+		c.stepMetas()
+		select {
+		case <-replied:
+			return true
+		default:
+			return false
+		}
+	})
+}
+
+func TestDropDoesNotWaitForASilentPeer(t *testing.T) {
+	c := pairedWithRome(t)
+	c.step(time.Minute)
+	id, polls := c.table("u").ID, c.peerAnswers(nil)
+	c.ok("DELETE", "/api/v1/tables/u", "")
+	if got := c.leader().lead.state.tables[id].OtherWriter; *polls > 0 || !got.Continues() {
+		t.Errorf("after %d polls: %+v", *polls, got)
+	}
+}
+
+func TestChangesThatAskNoPeerLeaveADoubt(t *testing.T) {
+	for name, change := range map[string][3]string{
+		"the peer is fenced off":   {"POST", "/api/v1/links/a/given-up", `{"given_up":true,"why":"rome burns"}`},
+		"the link's table changes": {"PUT", "/api/v1/links", set(rome, strings.Replace(standby, `"u"`, `"v"`, 1))},
+		"the link's peer changes":  {"PUT", "/api/v1/links", set(oslo, strings.Replace(standby, "rome", "oslo", 1))},
+	} {
+		c := newLinkCluster(t)
+		c.ok("PUT", "/api/v1/links", set(rome, standby))
+		c.hear(report(7))
+		c.step(time.Second)
+		before := c.now
+		c.ok(change[0], change[1], change[2])
+		if got := c.table("u").OtherWriter; got.Cluster != "rome" || !got.Affects(before) || got.Continues() {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+func TestWhichAnswersWithoutTheLinkConfirm(t *testing.T) {
+	for name, c := range map[string]struct {
+		earlier  map[string]admin.LinkWord
+		answer   admin.PeerWord
+		confirms bool
+	}{
+		"the peer's end is still to come":  {answer: admin.PeerWord{Cluster: "rome"}, confirms: true},
+		"release 0.4.0 has other links":    {answer: admin.PeerWord{Tables: map[string]admin.LinkWord{"b": {}}}, confirms: true},
+		"release 0.3.0 reports on no link": {answer: admin.PeerWord{Terms: map[string]admin.LeaseTerms{}}},
+		"the peer has removed its end":     {earlier: report(7).Tables, answer: admin.PeerWord{Cluster: "rome"}},
+		"likewise, below cluster version 4": {
+			earlier: map[string]admin.LinkWord{"a": {PeerFacts: admin.PeerFacts{CreatedUnix: 7}}}, answer: admin.PeerWord{Cluster: "rome"},
+		},
+	} {
+		cluster := newLinkCluster(t)
+		cluster.ok("PUT", "/api/v1/links", set(rome, standby))
+		cluster.hear(PeerWord{Tables: c.earlier})
+		cluster.step(time.Minute)
+		cluster.peerAnswers(&c.answer)
+		cluster.poll()
+		if got := cluster.live("u"); (got.Silent == "") != c.confirms {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
 func TestWhenAPeerBecomesSilent(t *testing.T) {
 	for name, c := range map[string]struct {
 		link    string
 		answers bool // but without the link, as during its removal
-		after   time.Duration
 	}{
-		"without an answer":  {link: standby, after: 4 * time.Second},
-		"without its end":    {link: standby, answers: true, after: 10 * time.Second},
-		"with a write lease": {link: strictSource, after: 4 * time.Second},
+		"without an answer":  {link: standby},
+		"without its end":    {link: standby, answers: true},
+		"with a write lease": {link: strictSource},
 	} {
+		const after = 4 * time.Second
 		cluster := newLinkCluster(t)
 		cluster.ok("PUT", "/api/v1/links", set(rome, c.link))
 		cluster.step(time.Minute)
@@ -183,7 +317,7 @@ func TestWhenAPeerBecomesSilent(t *testing.T) {
 				cluster.hear(PeerWord{})
 			}
 			passed, got := cluster.now.Sub(heard), cluster.live("u")
-			if (got.Silent != "") != (passed > c.after) || got.Pending != (passed > 0 && passed <= c.after) {
+			if (got.Silent != "") != (passed > after) || got.Pending != (passed > 0 && passed <= after) {
 				t.Errorf("%s, after %v: %+v", name, passed, got)
 			}
 		}

@@ -36,7 +36,7 @@ func (c *pairCluster) SetReplicas(id, count int32) error {
 }
 
 func (c *pairCluster) Drop(id int32) error {
-	return errorOf(c.tx.dropTable(c.table(id).Name, wire.DropAppOptions{}))
+	return errorOf(c.tx.dropTable(c.table(id).Name, wire.DropAppOptions{}, c.tx.now))
 }
 
 func (c *pairCluster) Rename(names map[int32]string) error {

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"context"
 	"errors"
 	"net/http"
 
@@ -214,6 +215,24 @@ func createApp(s caller, body []byte, reply func(wire.Message, outcome)) error {
 		return err
 	}
 	s.create(q, func(id int32, out outcome) { reply(&wire.CreateAppResponse{Err: out.code, AppID: id}, out) })
+	return nil
+}
+
+func dropApp(s caller, body []byte, reply func(wire.Message, outcome)) error {
+	q := new(wire.DropAppRequest)
+	if err := wire.DecodeArgs(body, q); err != nil {
+		return err
+	}
+	peers := peersOfTable(s.Service, q.AppName)
+	drop := func() {
+		requested := s.links.PollOnce(context.Background(), peers)
+		s.decide(func(tx *tx) outcome { return tx.dropTable(q.AppName, q.Options, requested) }, func(out outcome) { reply(nil, out) })
+	}
+	if len(peers) == 0 {
+		drop()
+	} else {
+		go drop() // an rpc.Handler must not block
+	}
 	return nil
 }
 

@@ -200,7 +200,12 @@ func (s *state) readyTable(name string) (*metaapi.Table, outcome) {
 	return t, done
 }
 
-func (tx *tx) dropTable(name string, o wire.DropAppOptions) outcome {
+// peersOfTable lists the clusters to poll before a table is dropped, which ends its link in the pair.
+func peersOfTable(s *Service, name string) []links.Peer {
+	return s.links.PeersToConfirm(func(k *links.Link) bool { return k.Table == name })
+}
+
+func (tx *tx) dropTable(name string, o wire.DropAppOptions, requested time.Time) outcome {
 	old, out := tx.l.state.tableNamed(name)
 	switch {
 	case !out.ok() && o.SuccessIfNotExist:
@@ -228,7 +233,7 @@ func (tx *tx) dropTable(name string, o wire.DropAppOptions) outcome {
 	t.Status = metaapi.TableDropped
 	t.DropUnix = tx.now.Unix()
 	t.DropExpireUnix = tx.now.Unix() + hold
-	tx.links().DropPairLink(&t)
+	tx.links().DropPairLink(&t, requested)
 	startDrain(&t)
 	set := tx.state().settings
 	set.vacate(old)
@@ -339,7 +344,7 @@ func (tx *tx) rename(names map[int32]string) {
 // swapTables gives the table by the name, and so the clients, of the table name. The old table is
 // dropped under the name by, and can be recalled. Clients that still use its id must look up the
 // name again, so none keeps writing to the old rows.
-func (tx *tx) swapTables(name, by string) outcome {
+func (tx *tx) swapTables(name, by string, requested time.Time) outcome {
 	old, out := tx.state().readyTable(name)
 	if !out.ok() {
 		return out
@@ -365,7 +370,7 @@ func (tx *tx) swapTables(name, by string) outcome {
 	set.inherit(&here, links.StandingStreams(old), tx.now)
 	set.remember(by, links.StandingStreams(next))
 	tx.putSettings(set)
-	tx.links().DropPairLink(&gone)
+	tx.links().DropPairLink(&gone, requested)
 	tx.links().RenamePairLink(&here)
 	startDrain(&gone)
 	gone.Status, gone.DropUnix = metaapi.TableDropped, tx.now.Unix()

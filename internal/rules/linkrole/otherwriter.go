@@ -44,11 +44,14 @@ func (k *Link) isSoleWritersEnd() bool {
 	return k.HoldsToken() && (k.publishes() || k.isPromoted()) && !admin.IsActiveActive(&k.LinkPart)
 }
 
-// missingEndGrace is for how long a peer that answers may lack its end of a link: the ends are added or removed one after the other.
-const missingEndGrace = 10 * time.Second
-
 // needsConfirmation reports whether the peer of a link could replace this cluster as the writer, unknown to this cluster.
 func (ls Links) needsConfirmation(k *Link) bool { return ls.MayBeTakenOver(k) && !k.PeerIsLost() }
+
+// confirms reports whether an answer would show that the peer has replaced this cluster. Only a report on the link does,
+// unless the peer has never had its end: the ends are added one after the other.
+func (p PeerState) confirms(k *Link) bool {
+	return p.Link != nil || p.ReportsLinks && k.PeerFacts == nil
+}
 
 // confirmedAt returns the last time at which the peer of an active source is known not to have replaced this cluster. A
 // write lease does not show that, because an operator can override it.
@@ -62,8 +65,7 @@ func (s *Session) confirmedAt(k *Link, now time.Time) time.Time {
 // isSilent reports whether the peer's next confirmation is overdue, or the peer names another writer. A new leader has
 // no confirmation at first, because its cluster may have been down for long.
 func (s *Session) isSilent(k *Link, now time.Time) bool {
-	confirmed := s.confirmedAt(k, now)
-	return s.namedWriter(k) != "" || now.Sub(latest(s.askedAt, confirmed)) > answerLifetime || now.Sub(confirmed) > missingEndGrace
+	return s.namedWriter(k) != "" || now.Sub(s.confirmedAt(k, now)) > answerLifetime
 }
 
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
@@ -80,15 +82,23 @@ func (s *Session) namedWriter(k *Link) string {
 	return report.Successor
 }
 
+// ShouldConfirm reports whether to poll the peer of a link before the link ends. A silent peer would only delay that.
+func ShouldConfirm(t *Table, k *Link) bool {
+	return t.needsConfirmation(k) && !t.Session(k.Name).isSilent(k, t.Now)
+}
+
 // UnsettledLinks returns the links of a table whose peers may have accepted writes, of which no answer can tell once the
-// table has the next links. Either the peer is silent and will not be asked again, or it was without its end for some time.
-func UnsettledLinks(t *Table, next Links) (unsettled Links) {
+// table has the next links. Either the link ends without a confirmation from after that was requested, or the peer was
+// without its end for some time.
+func UnsettledLinks(t *Table, next Links, requested time.Time) (unsettled Links) {
 	peerCreated := func(k *Link) int64 { return cmp.Or(k.PeerFacts, new(admin.PeerFacts)).CreatedUnix }
 	for _, k := range t.Links {
 		later := next.Named(k.Name)
-		ends := later == nil || later.CreatedUnix != k.CreatedUnix || later.PeerIsLost()
+		ends := later == nil || later.CreatedUnix != k.CreatedUnix || later.Remote != k.Remote || later.PeerIsLost()
 		peerHasNewEnd := !ends && peerCreated(k) != 0 && peerCreated(later) != peerCreated(k)
-		if t.needsConfirmation(k) && (peerHasNewEnd || ends && t.Session(k.Name).isSilent(k, t.Now)) {
+		session := t.Session(k.Name)
+		unconfirmed := session.reportedAt.Before(requested) || session.isSilent(k, t.Now)
+		if t.needsConfirmation(k) && (peerHasNewEnd || ends && unconfirmed) {
 			unsettled = append(unsettled, k)
 		}
 	}

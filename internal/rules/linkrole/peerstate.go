@@ -29,6 +29,8 @@ type PeerState struct {
 	Terms *admin.LeaseTerms
 	// Link is nil if the peer lacks the link, or its release sends none.
 	Link *admin.LinkWord
+	// ReportsLinks says that the peer's release is known to send a Link for each link that the peer has.
+	ReportsLinks bool
 }
 
 // isStrict reports whether the peer has the link with a strict fence.
@@ -37,6 +39,7 @@ func (p PeerState) isStrict() bool { return p.Lease > 0 || p.Terms != nil && p.T
 // PeerStateOf returns one link's part of an answer.
 func PeerStateOf(answer *admin.PeerWord, link string) PeerState {
 	p := PeerState{Lease: millis(answer.Roles[link]), ActiveSource: slices.Contains(answer.Serving, link)}
+	p.ReportsLinks = answer.Cluster != "" || len(answer.Tables) > 0
 	if fence, ok := answer.GivenUp[link]; ok {
 		p.Fence = &fence
 	}
@@ -268,7 +271,7 @@ func (t *Table) RecordPeerState(name string, peer PeerState, askedAt time.Time) 
 		return
 	}
 	session.answer, session.askedAt = peer, askedAt
-	if peer.Link != nil || t.peerMayBeOlder(k) {
+	if peer.confirms(k) {
 		session.reportedAt = askedAt
 	}
 	if session.namedWriter(k) != "" {

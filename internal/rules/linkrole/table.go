@@ -30,7 +30,7 @@ type Session struct {
 
 	answer        PeerState // the peer's newest
 	askedAt       time.Time // when that answer was requested
-	reportedAt    time.Time // when the newest answer that knew the link was requested
+	reportedAt    time.Time // when the newest answer that confirmed the peer's role was requested
 	namedWriterAt time.Time // when the newest answer that named a third cluster as the writer was requested
 	changedAt     time.Time // when the link's token or fence last changed here
 	linkRemovedAt time.Time // when the table's link with a third cluster that writes was removed

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -50,7 +49,8 @@ func (e *edit) checkFences(request linkrole.Edit) (r refusedFences, refusal erro
 // agreed, so while the edit lacks only such answers, Apply polls the peers and tries again. The operator's override,
 // q.RiskTwoWriters, counts only in the last attempt, so that every peer that answers releases its fence.
 func (s *Service) Apply(ctx context.Context, queue Caller, q *ApplyRequest) ([]admin.LinkChange, error) {
-	arrivedAt := s.Now() // only answers to later polls show what a peer is doing now
+	// Only answers to polls from after arrivedAt show what a peer is doing now.
+	arrivedAt := s.PollOnce(ctx, s.PeersToConfirm(func(k *Link) bool { return !q.DryRun && slices.Contains(q.Remove, k.Name) }))
 	releasing := map[*linkrole.Session]bool{}
 	// The peers are asked to release a fence until Apply returns. This command runs after the edit's write,
 	// even if ctx has ended first.
@@ -106,15 +106,8 @@ func (s *Service) Apply(ctx context.Context, queue Caller, q *ApplyRequest) ([]a
 			q.RiskTwoWriters = true
 			continue
 		}
-		var requests sync.WaitGroup
-		for _, p := range s.Peers() {
-			// The first round polls every peer, because a refusal may depend on a third cluster's
-			// links.
-			isAwaited := slices.ContainsFunc(p.Links, func(name string) bool { return slices.Contains(refused.awaiting, name) })
-			if firstAttempt || isAwaited {
-				requests.Go(func() { s.PollPeer(asking, p) })
-			}
-		}
-		requests.Wait()
+		// The first round polls every peer, because a refusal may depend on a third cluster's links.
+		isAwaited := func(link string) bool { return slices.Contains(refused.awaiting, link) }
+		s.PollOnce(asking, slices.DeleteFunc(s.Peers(), func(p Peer) bool { return !firstAttempt && !slices.ContainsFunc(p.Links, isAwaited) }))
 	}
 }

@@ -37,6 +37,7 @@ func (s *Rows) LinkNames(table int32) (names []string) {
 // edit is a pending change of links: the resulting rows, and a description of the changes.
 type edit struct {
 	tx            *Tx
+	requested     time.Time // earlier answers of the peers cannot settle the end of a link
 	remotes       map[string]*admin.Remote
 	links         map[string]*Link
 	changedTables map[int32]bool           // tables whose links change
@@ -49,7 +50,7 @@ type edit struct {
 
 func (tx *Tx) editLinks() *edit {
 	return &edit{
-		tx: tx, remotes: maps.Clone(tx.Remotes), links: maps.Clone(tx.Links), changedTables: map[int32]bool{}, changes: []admin.LinkChange{},
+		tx: tx, requested: tx.now, remotes: maps.Clone(tx.Remotes), links: maps.Clone(tx.Links), changedTables: map[int32]bool{}, changes: []admin.LinkChange{},
 		withNewFeeds: map[int32]*metaapi.Table{}, roles: map[int32]linkrole.Links{}, lastNumber: max(tx.LastGeneration(), tx.lastGeneration),
 	}
 }
@@ -62,6 +63,7 @@ func (e *edit) listChange(kind, name, action, what string) {
 // since is when the request arrived.
 func (tx *Tx) applyLinks(q *ApplyRequest, since time.Time) ([]admin.LinkChange, refusedFences, error) {
 	e, request := tx.editLinks(), linkrole.Edit{Since: since, DryRun: q.DryRun, Resume: q.Resume, DecidedFor: q.DecidedFor, Override: q.RiskTwoWriters}
+	e.requested = since
 	for i := range q.Links {
 		request.Applied = append(request.Applied, q.Links[i].Name)
 	}

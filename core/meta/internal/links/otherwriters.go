@@ -1,6 +1,7 @@
 package links
 
 import (
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -9,23 +10,40 @@ import (
 	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
-// otherWriter returns a table's OtherWriter for its next links.
-func (tx *Tx) otherWriter(t *metaapi.Table, next linkrole.Links) writers.Other {
+// PeersToConfirm lists the clusters that a request must poll before it ends some links. Without their new answers, the
+// backups of those links' tables may lack writes of a failover.
+func (s *Service) PeersToConfirm(ends func(*Link) bool) []Peer {
+	remotes := map[string]bool{}
+	_ = s.Host.View(func(l *Leader) { // a member that does not lead refuses the request
+		for _, k := range l.Links {
+			if ends(k) && linkrole.ShouldConfirm(l.Leases.RolesOf(k.TableID), k) {
+				remotes[k.Remote] = true
+			}
+		}
+	})
+	if len(remotes) == 0 || s.AskPeer == nil {
+		return nil
+	}
+	return slices.DeleteFunc(s.Peers(), func(p Peer) bool { return !remotes[p.Name] })
+}
+
+// otherWriter returns a table's OtherWriter for its next links, which were requested at a time.
+func (tx *Tx) otherWriter(t *metaapi.Table, next linkrole.Links, requested time.Time) writers.Other {
 	if tx.Acknowledged() < metaapi.Version5 {
 		return t.OtherWriter
 	}
-	return next.OtherWriter(tx.writerSoFar(t, next), tx.now)
+	return next.OtherWriter(tx.writerSoFar(t, next, requested), tx.now)
 }
 
 // writerSoFar returns a table's OtherWriter just before its links change. A peer counts as a writer if no answer can
 // settle that afterwards.
-func (tx *Tx) writerSoFar(t *metaapi.Table, next linkrole.Links) writers.Other {
+func (tx *Tx) writerSoFar(t *metaapi.Table, next linkrole.Links, requested time.Time) writers.Other {
 	recorded, stored := t.OtherWriter, tx.Leases.RolesOf(t.ID)
 	if tx.Acknowledged() < metaapi.Version5 || len(stored.Links) == 0 {
 		return recorded
 	}
 	recorded = stored.OtherWriter(recorded, tx.now) // RecordOtherWriters may not have reached the table yet
-	for _, k := range linkrole.UnsettledLinks(stored, next) {
+	for _, k := range linkrole.UnsettledLinks(stored, next, requested) {
 		recorded = recorded.Next(k.Remote, tx.now)
 	}
 	return recorded
@@ -51,7 +69,7 @@ func (tx *Tx) RecordOtherWriters() bool {
 		t := *tx.Tables[id]
 		next := WriterWithoutLinks(&t, tx.now)
 		if stored := tx.TableLinks(id); len(stored) > 0 {
-			next = tx.otherWriter(&t, stored)
+			next = tx.otherWriter(&t, stored, tx.now)
 		}
 		if next != t.OtherWriter && staged < PerWrite {
 			t.OtherWriter = next

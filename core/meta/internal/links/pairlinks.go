@@ -69,7 +69,8 @@ func (s *Rows) LinksOutsidePair(table int32) []string {
 }
 
 // DropPairLink removes the pair's link from a table that is being dropped. No lease matters to such a table.
-func (tx *Tx) DropPairLink(t *metaapi.Table) {
+// The caller has polled the PeersToConfirm since the drop was requested.
+func (tx *Tx) DropPairLink(t *metaapi.Table, requested time.Time) {
 	k := tx.PairLink(t.ID)
 	if k == nil {
 		return
@@ -77,7 +78,7 @@ func (tx *Tx) DropPairLink(t *metaapi.Table) {
 	t.Streams = StreamsWithoutLink(t)
 	t.Inbound = nil
 	t.Turn = ""
-	t.OtherWriter = tx.writerSoFar(t, nil) // the table never catches up, so the record continues
+	t.OtherWriter = tx.writerSoFar(t, nil, requested) // the table never catches up, so the record continues
 	tx.write.DeleteLink(k.Name, func() {
 		tx.Leases.Forget(k.Name)
 		delete(tx.PairWatch.arrivals, k.Name)

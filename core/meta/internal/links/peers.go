@@ -155,6 +155,17 @@ func (s *Service) PollPeers(ctx context.Context) error {
 	}
 }
 
+// PollOnce polls some clusters at once. It returns a time from just before the requests.
+func (s *Service) PollOnce(ctx context.Context, peers []Peer) time.Time {
+	began := s.Now()
+	var requests sync.WaitGroup
+	for _, p := range peers {
+		requests.Go(func() { s.PollPeer(ctx, p) })
+	}
+	requests.Wait()
+	return began
+}
+
 // PollPeer stores what follows from a remote cluster's answer. Only then does it take the leases in the
 // answer, and lift the startup fence.
 func (s *Service) PollPeer(ctx context.Context, p Peer) {

@@ -59,7 +59,7 @@ func (e *edit) deriveDescriptor(t *metaapi.Table) (*metaapi.Table, error) {
 	// this edit, therefore keeps the role in its descriptor, or a standby would become writable.
 	if len(roles.Links)+len(e.tx.TableLinks(t.ID)) > 0 {
 		roles.UpdateDescriptor(&next)
-		next.OtherWriter = e.tx.otherWriter(t, roles.Links)
+		next.OtherWriter = e.tx.otherWriter(t, roles.Links, e.requested)
 	}
 	linksByStream := map[string][]*Link{}
 	received := map[string]string{} // by remote: the link
