@@ -113,8 +113,12 @@ func StartHDFS(ctx context.Context, opts HDFSOptions) (*HDFS, error) {
 	return h, nil
 }
 
-// smallJVM are the options of a JVM that starts fast and stays small.
-var smallJVM = []string{"-Xms16m", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote"}
+// smallJVM are the options of a JVM that starts fast and stays small. A DataNode unlocks an encryption zone's key for each
+// request, so key stores get the least number of hash rounds that Java allows.
+var smallJVM = []string{
+	"-Xms16m", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
+	"-Djdk.jceks.iterationCount=10000",
+}
 
 // HadoopJVM is the command line of a small JVM with Hadoop's class path.
 func HadoopJVM(ctx context.Context) ([]string, error) {
