@@ -105,7 +105,7 @@ test: ## go test ./...: unit tests, short simulations and a few scenarios with r
 	@echo "passed; make test-all runs the linters, the race detector and the tests that need more than Go"
 
 .PHONY: test-all
-test-all: release-tools ## the linters and every test, with the race detector and real services; installs the tools
+test-all: release-tools ## the linters and the slow tests too, with the race detector and real services; installs the tools
 	$(call suite)
 
 .PHONY: test-affected
@@ -267,6 +267,8 @@ feed-consumers: ## follow change feeds with real Flink SQL and Kafka Connect, by
 soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERIFYROWS, KAFKAROUNDS, ... in the Makefile)
 	PEGASUS_TESTS=all go test -race -p 2 -count=1 -timeout 0 ./...
 	PEGASUS_SOAK=1 go test -p 2 -count=1 -timeout 0 ./...
+	$(MAKE) release-tools
+	go run ./test/suite -soak
 	$(MAKE) torture MINUTES=30
 	PEGASUS_SOAK=1 go test -count=1 -timeout 60m -v -tags release -run '^Test(RollingUpgrade|VersionOfNewCluster)$$' ./test/compat
 	PEGASUS_SOAK=1 go test -count=1 -timeout 30m -tags release -run '^TestCommands$$/runbooks-upgrade' ./test/manual
@@ -286,7 +288,7 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	$(MAKE) topologies DEPTH=2
 	$(MAKE) site-drill
 	$(MAKE) site-drill SITES=3 ROUNDS=3
-	$(MAKE) release-tools drill DRILL="-storage s3"
+	$(MAKE) drill DRILL="-storage s3"
 	$(MAKE) overload
 	$(MAKE) promises SEEDS=200
 	PEGASUS_MOMENTS=100 go test -count=1 -timeout 30m -v -run '^TestAnyMomentComesBack$$' ./test/sites

@@ -43,6 +43,8 @@ type standalone struct {
 
 // TestStandaloneCluster submits ClusterJob.java with the connector's jar in --jars, and kills one executor
 // while it reads and one while it writes. The stored rows are those of the encrypted backup on HDFS.
+//
+//suite:soak
 func TestStandaloneCluster(t *testing.T) {
 	dir, remote := t.TempDir(), "hdfs://"+services.RunHDFS(t, services.HDFSOptions{}).Address+"/test"
 	want, stored := makeData(t, dir, remote), thirdRows(secondRows(firstRows()))

@@ -19,13 +19,20 @@ import (
 // another partition count. The demonstration compares what that one holds in the end with what Spark has written.
 func TestDemoSpark(t *testing.T) {
 	t.Parallel()
+	h := services.RunHDFS(t, services.HDFSOptions{})
+	demoSpark(t, h, "hdfs://"+h.Address, "/tmp")
+}
+
+//suite:soak
+func TestDemoSparkOverWebHDFS(t *testing.T) {
+	t.Parallel()
 	h := services.RunHDFS(t, services.HDFSOptions{DataNodes: 3, Keys: true})
 	striped, zone, err := h.MakeSpecialFolders(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	for folder, server := range map[string]string{"/tmp": "hdfs://" + h.Address, striped: h.WebURL(), zone: h.WebURL()} {
-		t.Run(folder[1:], func(t *testing.T) { demoSpark(t, h, server, folder) })
+	for _, folder := range []string{striped, zone} {
+		t.Run(folder[1:], func(t *testing.T) { demoSpark(t, h, h.WebURL(), folder) })
 	}
 }
 

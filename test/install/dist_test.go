@@ -118,6 +118,7 @@ func TestArchivesRunANode(t *testing.T) {
 	}
 }
 
+//suite:soak
 func TestArchiveRunsTheDemo(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -125,6 +126,8 @@ func TestArchiveRunsTheDemo(t *testing.T) {
 }
 
 // It installs the last commit. The module cache is a new one, filled from the files of the usual one.
+//
+//suite:soak
 func TestGoInstallFromGit(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

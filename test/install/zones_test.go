@@ -56,6 +56,7 @@ func addMachines(t *testing.T, shell *script.Shell, names ...string) {
 	sh(t, shell, "kubectl uncordon "+strings.Join(names, " "))
 }
 
+//suite:soak
 func TestChartTakesSitesFromZones(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

@@ -19,7 +19,9 @@ func TestMain(m *testing.M) {
 }
 
 // The time to recover is measured by make site-drill, on a machine that does nothing else. The test leaves
-// out the killed site, because a dark one is killed too before it returns.
+// out the killed site, because a dark one is killed too before it returns. Beside other tests, the writer's lease can lapse.
+//
+//suite:alone
 func TestOneRoundOfEachFault(t *testing.T) {
 	testenv.Slow(t)
 	testenv.Must(t, withKafka(t.Context(), rig.Binary(t), t.TempDir(), func(opts twosites.Options) error {

@@ -1,8 +1,9 @@
-// Suite runs all tests for make test-all. It adds to go test only what that command cannot do:
+// Suite runs the tests for make test-all. It adds to go test only what that command cannot do:
 //
 //   - It chooses for each test whether the race detector watches, and whether other tests run meanwhile.
 //   - It fails unless each test has passed, so a skipped test fails the run.
-//   - With -since COMMIT, it runs only the packages that the changes since that commit affect.
+//   - With -since COMMIT, it runs all tests of the packages that the changes since that commit affect.
+//   - Otherwise it leaves out the tests that are marked for make soak, or with -soak runs only those.
 //
 // Run it at the root of the repository. With -list it prints the tests, and runs none.
 package main
@@ -23,14 +24,15 @@ import (
 func main() {
 	since := flag.String("since", "", "run only the packages that the changes since this `commit` affect")
 	list := flag.Bool("list", false, "print the tests, and run none")
+	soak := flag.Bool("soak", false, "run only the tests that are marked for make soak")
 	flag.Parse()
-	if err := run(*since, *list); err != nil {
+	if err := run(*since, *soak, *list); err != nil {
 		fmt.Fprintln(os.Stderr, "suite:", err)
 		os.Exit(1)
 	}
 }
 
-func run(since string, list bool) error {
+func run(since string, soak, list bool) error {
 	packages, err := readPackages(".")
 	if err != nil {
 		return err
@@ -44,6 +46,8 @@ func run(since string, list bool) error {
 			fmt.Printf("no change since %s affects a test\n", since)
 			return nil
 		}
+	} else {
+		packages = tier(packages, soak)
 	}
 	stages := plan(packages)
 	if list {

@@ -18,13 +18,15 @@ import (
 )
 
 // A directive stands above a test function, or above the package clause of a test file for all
-// tests of its package. It changes how make test-all runs a test, never whether.
+// tests of its package.
 const (
 	directive = "//suite:"
 	// noRace is for tests that take very many steps one after the other, or only drive processes.
 	noRace = directive + "norace"
 	// alone is for tests that bound latencies or outages, which other tests would upset.
 	alone = directive + "alone"
+	// soak is for long variations of a scenario that make test-all has. make soak and make test-affected run them.
+	soak = directive + "soak"
 )
 
 // releaseTag is the build tag of the tests of what is released.
@@ -46,9 +48,11 @@ type pkg struct {
 // test is a test function, a fuzz target or an example.
 type test struct {
 	name string
+	soak bool
 	marks
 }
 
+// marks are what the tests of a job have in common.
 type marks struct{ release, noRace, alone bool }
 
 // listed has the fields of go list that are used.
@@ -88,7 +92,7 @@ func readPackage(l listed) (pkg, error) {
 	p.waits = slices.ContainsFunc(append([]string{p.path}, p.imports...), func(imported string) bool {
 		return slices.Contains([]string{"harness", "rig", "services"}, path.Base(imported))
 	})
-	var all marks
+	var all test
 	for _, name := range slices.Concat(l.GoFiles, l.TestGoFiles, l.XTestGoFiles) {
 		name = filepath.Join(l.Dir, name)
 		text, err := os.ReadFile(name)
@@ -108,23 +112,23 @@ func readPackage(l listed) (pkg, error) {
 	}
 	for i := range p.tests {
 		t := &p.tests[i]
-		t.noRace, t.alone = t.noRace || all.noRace, t.alone || all.alone
+		t.noRace, t.alone, t.soak = t.noRace || all.noRace, t.alone || all.alone, t.soak || all.soak
 	}
 	return p, nil
 }
 
 // readTests returns the tests of a file, and adds the directives above its package clause to all.
-func readTests(name string, text []byte, all *marks) ([]test, error) {
+func readTests(name string, text []byte, all *test) ([]test, error) {
 	file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.ParseComments|parser.SkipObjectResolution)
 	if err != nil {
 		return nil, err
 	}
 	tests := make([]test, 0, len(file.Decls)) // never grows, so the pointers into it stay valid
-	places := map[*ast.CommentGroup]*marks{file.Doc: all}
+	places := map[*ast.CommentGroup]*test{file.Doc: all}
 	for _, decl := range file.Decls {
 		if f, ok := decl.(*ast.FuncDecl); ok && isTest(f, file) {
 			tests = append(tests, test{name: f.Name.Name})
-			places[f.Doc] = &tests[len(tests)-1].marks
+			places[f.Doc] = &tests[len(tests)-1]
 		}
 	}
 	for _, group := range file.Comments {
@@ -138,8 +142,10 @@ func readTests(name string, text []byte, all *marks) ([]test, error) {
 				m.noRace = true
 			case m != nil && c.Text == alone:
 				m.alone = true
+			case m != nil && c.Text == soak:
+				m.soak = true
 			case strings.HasPrefix(c.Text, directive):
-				return nil, fmt.Errorf("%s: %s: put %s or %s directly above a test or the package clause", name, c.Text, noRace, alone)
+				return nil, fmt.Errorf("%s: %s: put %s, %s or %s directly above a test or the package clause", name, c.Text, noRace, alone, soak)
 			}
 		}
 	}

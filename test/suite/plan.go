@@ -85,6 +85,15 @@ func plan(packages []pkg) []stage {
 	return []stage{{crowded + 1, slices.Concat(waiting, stepping, others)}, {crowded, release}, {1, solitary}}
 }
 
+// tier returns the packages with only those tests that have the directive soak, or only the others.
+func tier(packages []pkg, soak bool) []pkg {
+	packages = slices.Clone(packages)
+	for i, p := range packages {
+		packages[i].tests = slices.DeleteFunc(slices.Clone(p.tests), func(t test) bool { return t.soak != soak })
+	}
+	return packages
+}
+
 func (p pkg) distinctMarks() (all []marks) {
 	for _, t := range p.tests {
 		if !slices.Contains(all, t.marks) {

@@ -18,7 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
-// runs returns the jobs of CI that run each test, by folder and name.
+// runs returns the jobs that run each test, by folder and name.
 func runs(packages []pkg) map[string][]job {
 	found := map[string][]job{}
 	for _, j := range jobsOf(plan(packages)) {
@@ -34,7 +34,7 @@ func runs(packages []pkg) map[string][]job {
 func TestEveryTestRunsOnce(t *testing.T) {
 	packages, err := readPackages("../..")
 	testenv.Must(t, err)
-	planned := runs(packages)
+	planned := runs(slices.Concat(tier(packages, false), tier(packages, true)))
 	list := exec.Command("go", "list", "-find", "-tags", releaseTag, "-f", `{{range .TestGoFiles}}{{$.Dir}}/{{.}}
 {{end}}{{range .XTestGoFiles}}{{$.Dir}}/{{.}}
 {{end}}`, "./...")
@@ -99,6 +99,19 @@ func TestTestsChooseHowTheyRun(t *testing.T) {
 	}
 	if last := plan(packages)[2]; last.width != 1 || len(last.jobs) != 1 || last.jobs[0].pkg.dir != "./d" {
 		t.Errorf("the last stage is %v, want only ./d", last)
+	}
+}
+
+func TestMarkedTestsAreLeftToTheSoak(t *testing.T) {
+	packages, err := readFiles(t, map[string]string{
+		"a/a_test.go": "package a\nfunc TestShort() {}\n" + soak + "\nfunc TestLong() {}",
+		"b/b_test.go": soak + "\npackage b\nfunc TestLong() {}",
+	})
+	testenv.Must(t, err)
+	for marked, want := range map[bool][]string{false: {"a TestShort"}, true: {"a TestLong", "b TestLong"}} {
+		if got := slices.Sorted(maps.Keys(runs(tier(packages, marked)))); !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }
 
