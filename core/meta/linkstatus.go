@@ -22,10 +22,12 @@ type PeerWord struct {
 	Terms map[string]admin.LeaseTerms `json:"terms,omitzero"`
 	// Tables has every link with the caller. It is absent in earlier releases.
 	Tables map[string]admin.LinkWord `json:"tables,omitempty"`
+	// Cluster is the identity of the answering cluster. It is absent in earlier releases.
+	Cluster string `json:"cluster,omitempty"`
 }
 
 func (w *PeerWord) api() *admin.PeerWord {
-	out := &admin.PeerWord{GivenUp: map[string]admin.GivenUp{}, Roles: w.Roles, Serving: w.Serving, Terms: w.Terms, Tables: w.Tables}
+	out := &admin.PeerWord{GivenUp: map[string]admin.GivenUp{}, Roles: w.Roles, Serving: w.Serving, Terms: w.Terms, Tables: w.Tables, Cluster: w.Cluster}
 	for name, g := range w.GivenUp {
 		out.GivenUp[name] = admin.GivenUp(g)
 	}

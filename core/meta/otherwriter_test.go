@@ -41,7 +41,7 @@ func TestOtherWriterFollowsTheLinks(t *testing.T) {
 		if got := c.table("u").OtherWriter; got.Continues() != want.other {
 			t.Errorf("%s: %+v", name, got)
 		}
-		c.peerAnswers(new(admin.PeerWord{Cluster: "rome"}))
+		c.peerAnswers(&PeerWord{Cluster: "rome"})
 		c.ok("DELETE", "/api/v1/links/a", "")
 		if got := c.table("u").OtherWriter; got.Affects(linked) != want.other || got.Affects(c.now.Add(2*time.Second)) {
 			t.Errorf("%s, without its link: %+v", name, got)
@@ -169,14 +169,14 @@ func TestOnlyAnAnswerEndsTheDoubtAboutASilentPeer(t *testing.T) {
 }
 
 // peerAnswers sets the answer to all further polls, or none. It returns the number of those polls.
-func (c linkCluster) peerAnswers(word *admin.PeerWord) (polls *int) {
+func (c linkCluster) peerAnswers(word *PeerWord) (polls *int) {
 	polls = new(int)
-	c.leader().links.AskPeer = func(context.Context, []string) (*admin.PeerWord, error) {
+	c.leader().links.AskPeer = convertAskPeer(func(context.Context, []string) (PeerWord, error) {
 		if *polls++; word == nil {
-			return nil, errors.New("no answer")
+			return PeerWord{}, errors.New("no answer")
 		}
-		return word, nil
-	}
+		return *word, nil
+	})
 	return polls
 }
 
@@ -203,8 +203,8 @@ func TestLinkEndsWithoutDoubtOnlyAfterANewAnswer(t *testing.T) {
 		"a drop by RPC": func(c linkCluster) { c.dropByRPC("u") },
 		"a swap":        func(c linkCluster) { c.request(c.metaLeader(), "PUT", "/api/v1/tables/u/swap", `{"by":"v"}`) },
 	} {
-		for peer, answer := range map[string]*admin.PeerWord{
-			"is unchanged": unchanged.api(), "is down": nil, "has taken over": tookOver.api(), "has no end": {Cluster: "rome"},
+		for peer, answer := range map[string]*PeerWord{
+			"is unchanged": &unchanged, "is down": nil, "has taken over": &tookOver, "has no end": {Cluster: "rome"},
 		} {
 			t.Run(request+", and the peer "+peer, func(t *testing.T) {
 				c := pairedWithRome(t)
@@ -273,15 +273,15 @@ func TestChangesThatAskNoPeerLeaveADoubt(t *testing.T) {
 func TestWhichAnswersWithoutTheLinkConfirm(t *testing.T) {
 	for name, c := range map[string]struct {
 		earlier  map[string]admin.LinkWord
-		answer   admin.PeerWord
+		answer   PeerWord
 		confirms bool
 	}{
-		"the peer's end is still to come":  {answer: admin.PeerWord{Cluster: "rome"}, confirms: true},
-		"release 0.4.0 has other links":    {answer: admin.PeerWord{Tables: map[string]admin.LinkWord{"b": {}}}, confirms: true},
-		"release 0.3.0 reports on no link": {answer: admin.PeerWord{Terms: map[string]admin.LeaseTerms{}}},
-		"the peer has removed its end":     {earlier: report(7).Tables, answer: admin.PeerWord{Cluster: "rome"}},
+		"the peer's end is still to come":  {answer: PeerWord{Cluster: "rome"}, confirms: true},
+		"release 0.4.0 has other links":    {answer: PeerWord{Tables: map[string]admin.LinkWord{"b": {}}}, confirms: true},
+		"release 0.3.0 reports on no link": {answer: PeerWord{Terms: map[string]admin.LeaseTerms{}}},
+		"the peer has removed its end":     {earlier: report(7).Tables, answer: PeerWord{Cluster: "rome"}},
 		"likewise, below cluster version 4": {
-			earlier: map[string]admin.LinkWord{"a": {PeerFacts: admin.PeerFacts{CreatedUnix: 7}}}, answer: admin.PeerWord{Cluster: "rome"},
+			earlier: map[string]admin.LinkWord{"a": {PeerFacts: admin.PeerFacts{CreatedUnix: 7}}}, answer: PeerWord{Cluster: "rome"},
 		},
 	} {
 		cluster := newLinkCluster(t)

@@ -171,6 +171,22 @@ func TestCleanUnpairLeavesNoDoubtAtTheWriter(t *testing.T) {
 	p.restoreWarns("east", "--from "+folder, false)
 }
 
+func TestRemovalAtTheWriterLeavesNoDoubt(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, Manual: true})
+	folder := "file://" + t.TempDir()
+	p.await("east", "link status", 0)
+	p.await("east", "backup create --tables t0 --wait --to "+folder, 0)
+	p.want("east", "link rm t0 --yes", 0)
+	p.want("west", "link rm t0 --yes", 0)
+
+	// This link never gets its other end.
+	testenv.Must(t, p.ApplyAt(t.Context(), east, "--yes"))
+	p.want("east", "link rm t0 --yes", 0)
+	p.restoreWarns("east", "--from "+folder, false)
+}
+
 func TestBackupOfAClusterThatIsNotTheOnlyWriterSaysSo(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

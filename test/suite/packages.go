@@ -112,7 +112,9 @@ func readPackage(l listed) (pkg, error) {
 	}
 	for i := range p.tests {
 		t := &p.tests[i]
-		t.noRace, t.alone, t.soak = t.noRace || all.noRace, t.alone || all.alone, t.soak || all.soak
+		t.noRace = t.noRace || all.noRace
+		t.alone = t.alone || all.alone
+		t.soak = t.soak || all.soak
 	}
 	return p, nil
 }

@@ -121,7 +121,7 @@ func (r *Remotes) Word(ctx context.Context, metas []string) (meta.PeerWord, erro
 	if err != nil {
 		return meta.PeerWord{}, err
 	}
-	out := meta.PeerWord{GivenUp: map[string]meta.GivenUp{}, Roles: word.Roles, Serving: word.Serving, Terms: word.Terms, Tables: word.Tables}
+	out := meta.PeerWord{GivenUp: map[string]meta.GivenUp{}, Roles: word.Roles, Serving: word.Serving, Terms: word.Terms, Tables: word.Tables, Cluster: word.Cluster}
 	for name, g := range word.GivenUp {
 		out.GivenUp[name] = meta.GivenUp(g)
 	}
