@@ -612,7 +612,7 @@ func TestSchedules(t *testing.T) {
 func TestSchedulesFindPlantedFaults(t *testing.T) {
 	testenv.Slow(t)
 	dirs, hashes := checkpoints(t), new(store.Hashes)
-	first := map[string]uint64{"no pins": 24, "no marks": 372} // seeds that have found them, to save time
+	first := map[string]uint64{"no pins": 24, "no marks": 1236} // seeds that have found them, to save time
 	for name, plant := range map[string]func(*remote){
 		"no pins":  func(r *remote) { r.hidePins = true },
 		"no marks": func(r *remote) { r.hideMarks = true },

@@ -76,6 +76,8 @@ func TestKafka(t *testing.T) {
 }
 
 // Three brokers: a topic with three replicas goes on without its leader.
+//
+//suite:soak
 func TestThreeBrokers(t *testing.T) {
 	start := time.Now()
 	k := RunKafka(t, KafkaOptions{Brokers: 3})
