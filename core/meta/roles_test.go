@@ -89,7 +89,7 @@ func (c linkCluster) poll() {
 }
 
 func (c linkCluster) hear(word PeerWord) {
-	c.leader().links.AskPeer = convertAskPeer(func(context.Context, []string) (PeerWord, error) { return word, nil })
+	c.peerAnswers(&word)
 	c.poll()
 	c.leader().links.AskPeer = convertAskPeer(nil)
 }
